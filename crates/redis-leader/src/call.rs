@@ -80,6 +80,12 @@ pub struct GroupCall {
     /// commands of its journal.
     #[prost(message, optional, boxed, tag = "18")]
     pub sender: Option<Box<Sender>>,
+    /// The keys whose changes have woken the call's blocked clients, for [`Output::contested`].
+    #[prost(bytes = "bytes", repeated, tag = "31")]
+    pub awaited: Vec<Bytes>,
+    /// With `awaited`, the id of the node on which those clients wait.
+    #[prost(fixed64, tag = "32")]
+    pub node: u64,
 }
 
 /// The client behind a call, for the slow log.
@@ -104,6 +110,9 @@ pub struct Part {
     /// Like [`GroupCall::reply_bytes`], for this pipeline alone.
     #[prost(uint64, tag = "2")]
     pub reply_bytes: u64,
+    /// Like [`Mode::Resumed`], for this pipeline alone.
+    #[prost(bool, tag = "3")]
+    pub is_resumed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -167,6 +176,9 @@ pub struct Output {
     pub answered: Vec<u32>,
     #[prost(message, optional, boxed, tag = "15")]
     pub footprint: Option<Box<Footprint>>,
+    /// Those of [`GroupCall::awaited`] for whose elements another node's clients compete.
+    #[prost(bytes = "bytes", repeated, tag = "31")]
+    pub contested: Vec<Bytes>,
 }
 
 /// How a call has ended. Only with [`Verdict::Replies`] has it had any effect. Replies are encoded

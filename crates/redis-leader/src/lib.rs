@@ -15,6 +15,7 @@ mod large_string;
 pub mod messages;
 mod pipeline_runner;
 mod procedure;
+mod rivals;
 pub mod script_cache;
 mod services;
 pub mod slow_unit;

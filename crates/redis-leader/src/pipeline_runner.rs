@@ -115,7 +115,8 @@ impl Procedure for CombinedProcedure {
             }
             footprint = Some(trail.footprint(rows, input));
         }
-        Ok(Output { footprint, ..progress.into_output() }.encode_to_vec().into())
+        let contested = self.leader.rivals.contested(&self.call);
+        Ok(Output { footprint, contested, ..progress.into_output() }.encode_to_vec().into())
     }
 }
 
@@ -170,6 +171,7 @@ impl CombinedProcedure {
             }
             progress.scope.settings.context.seed =
                 *pipeline.seed.get_or_insert_with(|| self.leader.services.for_units().random());
+            progress.scope.settings.is_resumed = self.call.parts[index].is_resumed;
             let place = Place {
                 scope: progress.scope,
                 is_first: progress.done.is_empty(),

@@ -185,7 +185,11 @@ impl CallProcedure {
             trail: Trail::default(),
             budget: INLINE,
             done: Evaluated::default(),
-            output: Output { journal: journal_of(&input), ..Output::default() },
+            output: Output {
+                journal: journal_of(&input),
+                contested: self.leader.rivals.contested(&self.call),
+                ..Output::default()
+            },
             is_finished: false,
             misses: 0,
             worker: None,

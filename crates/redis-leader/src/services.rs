@@ -9,6 +9,7 @@ use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_script::{Limits, Run};
 
+use crate::rivals::Rivals;
 use crate::script_cache::ScriptCache;
 use crate::slow_unit::{SlowUnit, Worker};
 
@@ -67,6 +68,7 @@ pub struct Leader {
     pub scripts: Arc<ScriptCache>,
     /// The most memory that one command may use.
     pub command_bytes: usize,
+    pub(crate) rivals: Rivals,
     mutant: Option<Mutant>,
 }
 
@@ -76,7 +78,7 @@ impl Leader {
         scripts: Arc<ScriptCache>,
         command_bytes: usize,
     ) -> Self {
-        Self { services, scripts, command_bytes, mutant: None }
+        Self { services, scripts, command_bytes, rivals: Rivals::default(), mutant: None }
     }
 
     /// Switches off one safety rule, for a test.

@@ -8,6 +8,7 @@ pub(crate) mod ranges;
 mod request;
 mod split;
 pub(crate) mod transaction;
+mod wake_ups;
 
 use kvorum_redis::{Attribute, Reply};
 use kvorum_redis_leader::call::Mode;

@@ -180,7 +180,7 @@ impl Connection {
         let since = self.waiting_since.filter(|_| !turn.has_replied).unwrap_or(now);
         self.waiting_since = if self.has_commands() { Some(since) } else { None };
         if !self.has_commands() {
-            self.pipeline.shrink();
+            self.shrink();
             if self.input.is_exhausted() && self.output.is_flushed() {
                 return self.poll_close(cx, now);
             }
@@ -291,6 +291,13 @@ impl Connection {
         self.wake_in(cx, TICK);
         ready!(self.output.poll_shutdown(&mut self.socket, cx));
         if self.input.is_at_end() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Frees what only commands need. Most of a node's connections are idle at any time.
+    fn shrink(&mut self) {
+        self.pipeline.shrink();
+        self.finished.shrink_to_fit();
+        self.dispatcher.shrink();
     }
 
     fn has_sent_last_reply(&self) -> bool {

@@ -36,6 +36,8 @@ pub(crate) struct Db<'a> {
     pub(crate) database: Database,
     waits_for_rate_limit: bool,
     pub(crate) is_blocking: bool,
+    /// For a blocking command, the key whose new element has woken it.
+    pub(crate) awaited: Option<&'a Bytes>,
     /// Whether the commands are a pipeline for several ranges, to be run as one transaction.
     pub(crate) crosses_journals: bool,
     /// How long the commands have spent in a combined procedure that did not run them.
@@ -76,6 +78,7 @@ impl<'a> Db<'a> {
             database: Database::new(number),
             waits_for_rate_limit: false,
             is_blocking: false,
+            awaited: None,
             crosses_journals: false,
             waited: Duration::ZERO,
             job: None,

@@ -332,6 +332,13 @@ impl Dispatcher {
         }
     }
 
+    /// Frees the memory that finished batches have left unused.
+    pub(crate) fn shrink(&mut self) {
+        if let Some(login) = &mut self.login {
+            login.jobs.shrink();
+        }
+    }
+
     pub(crate) fn take_piece(&self) -> Option<Piece> {
         self.login.as_ref()?.jobs.take_piece()
     }

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kvorum_frontend::pipeline_collector::stride::Leg;
-use kvorum_frontend::{Outcome, Refusal, Session, lock};
+use kvorum_frontend::{Outcome, lock};
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::tier::weight;
 use kvorum_redis_leader::{Database, Resolved};
@@ -20,6 +20,7 @@ use slab::Slab;
 use crate::by_group::joined_pipeline::{self, Ending, Joined, Pipeline};
 use crate::by_group::ranges;
 use crate::db::{Db, JobResult};
+use crate::fault::refusal_error;
 use crate::keyless::pubsub;
 use crate::shared::caching::Caching;
 use crate::shared::client::{ClientState, Piece};
@@ -59,7 +60,6 @@ impl Job {
 /// One connection's access to the data. Dropping it abandons the jobs, so that they make no
 /// further request.
 pub(crate) struct Jobs {
-    session: Box<dyn Session>,
     client: Arc<ClientState>,
     /// Each yields its index in `running`.
     jobs: FuturesUnordered<BoxFuture<'static, (usize, JobResult)>>,
@@ -77,9 +77,8 @@ struct Started {
 }
 
 impl Jobs {
-    pub(crate) fn new(client: ClientState, session: Box<dyn Session>) -> Self {
+    pub(crate) fn new(client: ClientState) -> Self {
         Self {
-            session,
             client: Arc::new(client),
             jobs: FuturesUnordered::new(),
             joined: Vec::new(),
@@ -112,7 +111,7 @@ impl Jobs {
                 if leg.is_some_and(|leg| leg.crosses_journals) {
                     return self.start_alone(index, pipeline);
                 }
-                return match joined_pipeline::join(&client, &mut *self.session, pipeline) {
+                return match joined_pipeline::join(&client, pipeline) {
                     Ok(joined) => self.joined.push((index, joined)),
                     Err(pipeline) => self.start_alone(index, pipeline),
                 };
@@ -143,7 +142,7 @@ impl Jobs {
     }
 
     /// Advances the jobs, and appends those that end to `done`. The task is woken when a job can
-    /// advance, when the node starts to drain, and when [`Self::refusal`] changes.
+    /// advance, when the node starts to drain, and when [`Self::revocation`] changes.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u64, JobResult)>) {
         self.client.link.register(cx.waker());
         let earlier = done.len();
@@ -170,12 +169,12 @@ impl Jobs {
                     *unavailable.get_or_insert_with(|| self.client.link.unavailable());
                 done.push(self.finish(index, result, unavailable));
             }
-            if !self.client.link.submit(&mut *self.session) {
+            if !self.client.link.submit(&mut **lock(&self.client.session)) {
                 break;
             }
         }
         if done.len() > earlier {
-            self.session.flush_counts();
+            lock(&self.client.session).flush_counts();
         }
     }
 
@@ -186,7 +185,7 @@ impl Jobs {
         unavailable: Outcome,
     ) -> (u64, JobResult) {
         let Started { id, running, leg, later } = self.running.remove(index);
-        running.finish(&*self.session, &self.client, &result, unavailable);
+        running.finish(&**lock(&self.client.session), &self.client, &result, unavailable);
         if !result.replies().is_empty() {
             self.client.account.on_replies(weight(result.replies()));
         }
@@ -194,6 +193,15 @@ impl Jobs {
             self.client.stride.on_finished(leg, result.replies().len());
         }
         (id, result.followed_by(later))
+    }
+
+    /// Frees the memory that finished jobs have left unused.
+    pub(crate) fn shrink(&mut self) {
+        if self.running.is_empty() {
+            self.running = Slab::new();
+            self.joined = Vec::new();
+            self.client.link.shrink();
+        }
     }
 
     pub(crate) fn caching(&self) -> MutexGuard<'_, Caching> {
@@ -205,8 +213,8 @@ impl Jobs {
     }
 
     /// Why the connection must end, once its credentials are no longer accepted.
-    pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.session.refusal()
+    pub(crate) fn revocation(&self) -> Option<Error> {
+        lock(&self.client.session).refusal().map(refusal_error)
     }
 
     /// Makes a blocking command fail instead of trying again.
@@ -233,7 +241,7 @@ impl Jobs {
 impl Drop for Jobs {
     fn drop(&mut self) {
         for (_, Started { running, .. }) in &self.running {
-            running.abandon(&*self.session, self.client.shared.host.elapsed());
+            running.abandon(&**lock(&self.client.session), self.client.shared.host.elapsed());
         }
     }
 }

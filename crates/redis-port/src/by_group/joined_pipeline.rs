@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kvorum_frontend::memory::{Cost, Permit, VALUE_COPIES};
-use kvorum_frontend::{DEFAULT_TIMEOUT, Outcome, Part, Right, Session, lock};
+use kvorum_frontend::{DEFAULT_TIMEOUT, Outcome, Part, Right, lock};
 use kvorum_node::FailureKind;
 use kvorum_redis::{Attribute, Reply};
 use kvorum_redis_leader::tier::weight;
@@ -16,6 +16,7 @@ use kvorum_redis_leader::{Database, Resolved, check_key};
 use kvorum_ring::Placement;
 use tokio::sync::oneshot;
 
+use super::wake_ups;
 use crate::db::{JobResult, target_of};
 use crate::fault::Fault;
 use crate::shared::caller::{Admitted, Group, Returned};
@@ -50,14 +51,14 @@ pub(crate) enum Ending {
 }
 
 /// Returns the pipeline if it has to run alone.
-pub(crate) fn join(
-    client: &ClientState,
-    session: &mut dyn Session,
-    mut pipeline: Pipeline,
-) -> Result<Joined, Pipeline> {
-    let Some((admitted, permit)) = admit(client, session, &mut pipeline) else {
+pub(crate) fn join(client: &ClientState, mut pipeline: Pipeline) -> Result<Joined, Pipeline> {
+    let Pipeline { job, database, commands, since } = &mut pipeline;
+    let Some((admitted, permit)) = admit(client, *database, commands, Some(*job), *since) else {
         return Err(pipeline);
     };
+    for Resolved { command, args } in &admitted.commands {
+        wake_ups::anticipate(&client.shared, *database, command, args);
+    }
     Ok(Joined {
         pipeline,
         key: admitted.key.clone(),
@@ -66,16 +67,18 @@ pub(crate) fn join(
     })
 }
 
-/// Takes the commands if they may join.
-fn admit(
+/// Takes the commands if they may join. `job` is `None` if no other job runs beside theirs.
+pub(super) fn admit(
     client: &ClientState,
-    session: &mut dyn Session,
-    pipeline: &mut Pipeline,
+    database: Database,
+    commands: &mut Vec<Resolved>,
+    job: Option<u64>,
+    since: Duration,
 ) -> Option<(Admitted, Permit)> {
     let mut arguments = 0;
     let mut bytes = 0;
     let mut writes = false;
-    for Resolved { command, args } in &pipeline.commands {
+    for Resolved { command, args } in &*commands {
         arguments += args.len();
         // A script costs far more than its request, and may have to be looked up first.
         if arguments > MAX_ARGUMENTS || command.has(Attribute::Script) {
@@ -87,9 +90,8 @@ fn admit(
     if !lock(&client.caching).mode.allows_combining(writes) {
         return None;
     }
-    let Resolved { command, args } = pipeline.commands.first()?;
+    let Resolved { command, args } = commands.first()?;
     let key = command.keys(args).next().filter(|key| check_key(key).is_ok())?.clone();
-    let database = pipeline.database;
     let group = client.shared.host.with_view(|view| {
         let keyspace = view.catalog.by_name(database.keyspace())?.id;
         let placement = view.catalog.placement(keyspace);
@@ -109,29 +111,30 @@ fn admit(
         return None;
     }
     let copies = VALUE_COPIES * bytes;
-    let cost = Cost::Request(copies + (pipeline.commands.len() + arguments) * size_of::<Reply>());
-    let permit = client.account.ticket().acquire(cost, Some(pipeline.job)).now_or_never()?.ok()?;
+    let cost = Cost::Request(copies + (commands.len() + arguments) * size_of::<Reply>());
+    let permit = client.account.ticket().acquire(cost, job).now_or_never()?.ok()?;
     // The procedure runs for the node and not for a client, so this is the only check of rights.
     let right = if writes { Right::Write } else { Right::Read };
     let part =
         Part { target: target_of(database), keyspace: group.keyspace, right, key: &key, bytes };
-    if permit.bytes > MAX_EXPECTED_BYTES || !session.admit_part(part) {
+    if permit.bytes > MAX_EXPECTED_BYTES || !lock(&client.session).admit_part(part) {
         return None;
     }
     let admitted = Admitted {
         group,
         key,
-        commands: std::mem::take(&mut pipeline.commands),
+        commands: std::mem::take(commands),
         expected_bytes: permit.bytes,
         reply_bytes: permit.bytes - copies + permit.slack,
-        since: pipeline.since,
+        since,
+        pop: None,
     };
     Some((admitted, permit))
 }
 
 impl Joined {
     pub(crate) fn poll(&mut self, client: &ClientState, cx: &mut Context<'_>) -> Poll<Ending> {
-        let Ok(Returned { result, rest, has_messages, journal }) =
+        let Ok(Returned { result, rest, has_messages, journal, .. }) =
             ready!(self.returned.poll_unpin(cx))
         else {
             unreachable!("the task of a procedure outlasts the connections of its thread");

@@ -21,6 +21,7 @@ use prost::Message;
 
 use super::large_string::{self, Unconfirmed};
 use super::ranges::{self, ANY_KEY};
+use super::wake_ups;
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
@@ -92,6 +93,10 @@ pub(crate) async fn run(
         crosses_journals: db.crosses_journals,
         ..GroupCall::default()
     };
+    if let Some(key) = db.awaited {
+        call.awaited.push(key.clone());
+        call.node = db.host().facts().id.0;
+    }
     if let [Prepared { command, args, .. }] = steps
         && mode == Mode::Pipeline
         && let Some(position) = large_string::position(command, args)
@@ -101,6 +106,9 @@ pub(crate) async fn run(
     }
     if writes && could_overtake_messages(db, key.as_deref().unwrap_or(&ANY_KEY)) {
         Box::pin(pubsub::await_messages(db)).await.map_err(Fault::in_preparation)?;
+    }
+    for Prepared { command, args, .. } in &*steps {
+        wake_ups::anticipate(db.shared(), db.database, command, args);
     }
     let mut unconfirmed: Option<Unconfirmed> = None;
     let mut page_reads = 0;
@@ -156,6 +164,11 @@ pub(crate) async fn run(
                 }
                 if call.wants_footprint {
                     note_footprint(db, steps, output.footprint, own_write);
+                }
+                if let Some(key) = db.awaited {
+                    let fairness = &mut lock(&db.shared().waiters).fairness;
+                    let is_contested = output.contested.contains(key);
+                    fairness.set_contested(&(db.database, key.clone()), is_contested);
                 }
                 *watched = output.stamps;
                 if db.is_blocking && !output.resolved.is_empty() {

@@ -88,7 +88,7 @@ impl Input {
             }
             let Some(chunk) = self.ahead.pop_front() else { return Ok(None) };
             if self.ahead.is_empty() {
-                self.ahead.shrink_to(4);
+                self.ahead.shrink_to_fit();
             }
             self.ahead_bytes -= chunk.len();
             self.appended += chunk.len();

@@ -169,7 +169,7 @@ impl Output {
             }
         }
         if self.needs_flush {
-            self.chunks.shrink_to(4);
+            self.chunks.shrink_to_fit();
             ready!(Pin::new(socket).poll_flush(cx))?;
             self.needs_flush = false;
         }

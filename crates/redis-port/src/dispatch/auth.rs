@@ -65,7 +65,7 @@ impl Dispatcher {
 
     /// Why the connection must end, once its credentials are no longer accepted.
     pub(crate) fn revocation(&self) -> Option<Error> {
-        self.login.as_ref()?.jobs.refusal().map(refusal_error)
+        self.login.as_ref()?.jobs.revocation()
     }
 
     /// The client of a command that is not allowed before authentication.
@@ -126,7 +126,7 @@ impl Dispatcher {
         let Server { shared, shard, discovery, .. } = &*self.server;
         let cluster =
             if self.client.port == RedisPort::Cluster { Some(Arc::clone(discovery)) } else { None };
-        let (state, session) = ClientState::open(
+        let state = ClientState::open(
             Arc::clone(shared),
             *shard,
             self.remote.clone(),
@@ -134,7 +134,7 @@ impl Dispatcher {
             self.account.clone(),
             cluster,
         );
-        self.login = Some(Login { principal, jobs: Jobs::new(state, session), is_new: true });
+        self.login = Some(Login { principal, jobs: Jobs::new(state), is_new: true });
     }
 
     fn log_out(&mut self) {

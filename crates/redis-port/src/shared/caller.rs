@@ -1,6 +1,7 @@
 //! Sends the pipelines that the [combiner](kvorum_frontend::pipeline_collector) has collected for a
 //! group as one procedure, and divides the replies among them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +50,17 @@ pub(crate) struct Admitted {
     pub(crate) expected_bytes: usize,
     pub(crate) reply_bytes: usize,
     pub(crate) since: Duration,
+    /// Set if its only command is a blocking one.
+    pub(crate) pop: Option<Pop>,
+}
+
+/// One attempt of a blocking command.
+#[derive(Clone, Default)]
+pub(crate) struct Pop {
+    /// Whether the command has been waiting.
+    pub(crate) is_resumed: bool,
+    /// The key whose new element has woken it.
+    pub(crate) awaited: Option<Bytes>,
 }
 
 /// What has become of a pipeline.
@@ -59,6 +71,8 @@ pub(crate) struct Returned {
     pub(crate) rest: Vec<Resolved>,
     pub(crate) has_messages: bool,
     pub(crate) journal: Option<u32>,
+    /// Whether the clients of another node compete for [`Pop::awaited`].
+    pub(crate) is_contested: bool,
 }
 
 struct Combined {
@@ -81,11 +95,13 @@ impl Caller for RedisCaller {
         Size { arguments, bytes: pipeline.expected_bytes }
     }
 
-    async fn call(&self, group: Group, members: Vec<Member<Self>>) {
+    async fn call(&self, group: Group, mut members: Vec<Member<Self>>) {
         let (earliest, _) = &members[0];
         let timeout = (earliest.since + DEFAULT_TIMEOUT).saturating_sub(self.host.elapsed());
+        // The pipelines are concurrent, so the pops may run last, and find what the others push.
+        members.sort_by_key(|(pipeline, _)| pipeline.pop.is_some());
         let mut combined = Combined { members };
-        let operation = combined.operation(group, &self.tracker);
+        let operation = combined.operation(group, self);
         let request = ClientRequest::new(group.keyspace, timeout, operation);
         let response = self.host.call_combined(request).await;
         match combined.decode(response) {
@@ -100,22 +116,33 @@ impl Caller for RedisCaller {
     }
 }
 
+impl Admitted {
+    fn awaited(&self) -> Option<&Bytes> {
+        self.pop.as_ref()?.awaited.as_ref()
+    }
+}
+
 impl Combined {
     fn commands(&mut self) -> impl Iterator<Item = &mut Resolved> {
         self.members.iter_mut().flat_map(|(pipeline, _)| &mut pipeline.commands)
     }
 
-    fn operation(&mut self, group: Group, tracker: &Tracker) -> ClientOperation {
+    fn operation(&mut self, group: Group, caller: &RedisCaller) -> ClientOperation {
         let parts = self.members.iter().map(|(pipeline, _)| Part {
             commands: pipeline.commands.len() as u32,
             reply_bytes: pipeline.reply_bytes as u64,
+            is_resumed: pipeline.pop.as_ref().is_some_and(|pop| pop.is_resumed),
         });
+        let awaited: BTreeSet<_> =
+            self.members.iter().filter_map(|(pipeline, _)| pipeline.awaited()).collect();
         let call = GroupCall {
             database: group.database.number().into(),
             key: self.members[0].0.key.clone(),
             mode: Mode::Combined.into(),
             parts: parts.collect(),
-            wants_footprint: group.writes && tracker.is_active(),
+            wants_footprint: group.writes && caller.tracker.is_active(),
+            node: if awaited.is_empty() { 0 } else { caller.host.facts().id.0 },
+            awaited: awaited.into_iter().cloned().collect(),
             commands: self
                 .commands()
                 .map(|command| Words { args: std::mem::take(&mut command.args) })
@@ -172,6 +199,7 @@ impl Combined {
         let mut replies = replies.into_iter();
         for ((pipeline, sender), count) in self.members.into_iter().zip(&output.answered) {
             let own: Vec<_> = replies.by_ref().take(*count as usize).collect();
+            let is_contested = pipeline.awaited().is_some_and(|key| output.contested.contains(key));
             let mut rest = pipeline.commands;
             rest.drain(..own.len());
             let _ = sender.send(Returned {
@@ -179,6 +207,7 @@ impl Combined {
                 rest,
                 has_messages: output.has_messages,
                 journal: output.journal,
+                is_contested,
             });
         }
     }
@@ -190,6 +219,7 @@ impl Combined {
                 rest: pipeline.commands,
                 has_messages: false,
                 journal: None,
+                is_contested: false,
             });
         }
     }

@@ -28,6 +28,7 @@ pub(crate) struct ClientState {
     pub(crate) principal: Arc<dyn Principal>,
     pub(crate) account: Account,
     pub(crate) link: Arc<Link>,
+    pub(crate) session: Mutex<Box<dyn Session>>,
     /// Set on the Cluster port, whose clients add up the replies of all nodes.
     pub(crate) cluster: Option<Arc<Discovery>>,
     /// Held by a program that may need a worker, and all the memory of a command.
@@ -89,14 +90,15 @@ impl ClientState {
         principal: Arc<dyn Principal>,
         account: Account,
         cluster: Option<Arc<Discovery>>,
-    ) -> (Self, Box<dyn Session>) {
+    ) -> Self {
         let (link, session) = Link::open(&*principal, account.clone());
-        let client = Self {
+        Self {
             shared,
             remote,
             principal,
             account,
             link,
+            session: Mutex::new(session),
             cluster,
             slow_program: tokio::sync::Mutex::default(),
             group_watch: Mutex::default(),
@@ -109,8 +111,7 @@ impl ClientState {
             hang_up: OnceLock::new(),
             piece: Mutex::default(),
             shard,
-        };
-        (client, session)
+        }
     }
 
     pub(crate) fn sender(&self) -> Box<Sender> {

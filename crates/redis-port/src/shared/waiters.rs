@@ -1,11 +1,13 @@
 //! The blocked clients of a node, and the order in which they try again.
 //!
 //! A change that leaves elements in a key wakes the first of its waiters. Their pop is such a
-//! change too, until the key is empty. Those that are awake send their requests in turn.
+//! change too, until the key is empty. Those that are awake send their attempts in [`turns`].
 
 mod fairness;
+mod queue;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,12 +15,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::Feed;
+use kvorum_frontend::pipeline_collector::Member;
 use kvorum_redis::{Blocking, Kind, Reply};
 use kvorum_redis_leader::Database;
 use tokio::sync::Notify;
 
 use crate::shared::Key;
+use crate::shared::caller::RedisCaller;
 use fairness::Fairness;
+use queue::{Line, Queue};
+pub(crate) use turns::Sender;
+use turns::{Prepared, Turns};
 
 /// A key, and the type of its new value.
 pub(crate) type Change = (Key, Option<Kind>);
@@ -41,8 +48,8 @@ pub(crate) struct Waiters {
     /// The numbers of the connections whose first attempt has found nothing, or could not run.
     blocked: BTreeMap<u64, u64>,
     queues: BTreeMap<Key, Queue>,
-    /// Those that are to send a request. It is the first one's turn.
-    turns: BTreeSet<u64>,
+    /// Those that are to make an attempt.
+    turns: Turns<Member<RedisCaller>>,
     polls: BTreeSet<Feed>,
 }
 
@@ -59,27 +66,9 @@ struct Waiter {
     /// Whether a change has chosen it since its last attempt began, and whether one did before.
     is_woken: bool,
     was_woken: bool,
+    /// The key whose new element has woken it, until it prepares its attempt.
+    awaited: Option<Bytes>,
     interruption: Option<Reply>,
-}
-
-/// The waiters of one key that compete for the same elements.
-#[derive(Clone, PartialEq)]
-enum Line {
-    Pops(Kind),
-    Group(Bytes),
-    /// Those that read a stream without a group. Each gets every entry.
-    Readers,
-}
-
-#[derive(Default)]
-struct Queue {
-    lines: Vec<(Line, BTreeSet<u64>)>,
-    /// The type of the key after its last change, if that has left elements.
-    kind: Option<Kind>,
-    /// Whether the key has got elements, and no client of this node has been served since.
-    is_unserved: bool,
-    /// Whether the last two changes have both left elements.
-    has_backlog: bool,
 }
 
 /// When a new waiter makes its first attempt.
@@ -90,34 +79,6 @@ pub(crate) enum FirstAttempt {
     InTurn,
     /// Others are blocked on all its keys, so any elements are theirs.
     WhenWoken,
-}
-
-impl Line {
-    fn of(blocking: &Blocking) -> Self {
-        match &blocking.group {
-            Some(name) => Self::Group(Bytes::copy_from_slice(name)),
-            None if blocking.kind == Kind::Stream => Self::Readers,
-            None => Self::Pops(blocking.kind),
-        }
-    }
-
-    fn kind(&self) -> Kind {
-        match self {
-            Self::Pops(kind) => *kind,
-            Self::Group(_) | Self::Readers => Kind::Stream,
-        }
-    }
-}
-
-impl Queue {
-    fn line(&mut self, line: &Line) -> &mut BTreeSet<u64> {
-        let index = self.lines.iter().position(|(other, _)| other == line).unwrap_or_else(|| {
-            self.lines.reserve_exact(1);
-            self.lines.push((line.clone(), BTreeSet::new()));
-            self.lines.len() - 1
-        });
-        &mut self.lines[index].1
-    }
 }
 
 impl Waiters {
@@ -190,6 +151,7 @@ impl Waiters {
             sleeps_on: BTreeSet::new(),
             is_woken: false,
             was_woken: false,
+            awaited: None,
             interruption: None,
         };
         self.all.insert(self.arrivals, waiter);
@@ -233,15 +195,19 @@ impl Waiters {
 
     /// Passes on a wake-up that the waiter may not have used.
     pub(crate) fn leave(&mut self, number: u64, is_served: bool) {
-        self.pass_turn(number);
+        self.turns.remove(number);
+        self.on_sent(Sender::Waiter(number));
         let Some(waiter) = self.all.remove(&number) else { return };
         self.blocked.remove(&waiter.connection);
         self.bytes -= waiter.bytes;
         let owes = waiter.is_woken || waiter.was_woken && (!is_served || waiter.keys.len() > 1);
+        // A pop is a change of its key, so the feed will show whether it has left any elements.
+        let has_changed_key = is_served && !owes && waiter.keys.len() == 1;
+        let feed_will_tell = has_changed_key && matches!(waiter.line, Line::Pops(_));
         for key in waiter.keys {
             let key = (waiter.database, key);
             let Some(queue) = self.queues.get_mut(&key) else { continue };
-            queue.is_unserved &= !is_served;
+            queue.has_served |= is_served;
             let line = queue.line(&waiter.line);
             line.remove(&number);
             let Some(first) = line.first().copied() else {
@@ -255,7 +221,7 @@ impl Waiters {
                 self.wake_next(&key, &waiter.line, 1);
             }
             // The first of a line must have looked at its key, because the others rely on that.
-            if !self.all[&first].has_tried {
+            if !self.all[&first].has_tried && !feed_will_tell {
                 self.wake(first);
             }
         }
@@ -270,76 +236,125 @@ impl Waiters {
         waiter.was_woken = false;
         self.set_blocked(number);
         if tries_again {
-            self.turns.insert(number);
+            self.turns.add(number);
         }
         unpolled
     }
 
-    /// Returns false unless it is the waiter's turn.
-    pub(crate) fn begin_attempt(&mut self, number: u64) -> bool {
-        if self.turns.first() != Some(&number) {
-            return false;
-        }
-        let waiter = self.get(number);
-        waiter.sleeps_on.clear();
-        waiter.has_tried = true;
-        waiter.was_woken = std::mem::take(&mut waiter.is_woken);
-        true
+    /// Whether the waiter must now [offer](Self::offer) an attempt, or [ask](Self::ask_for_turn) to
+    /// send one alone. The attempts of all others wait for that.
+    pub(crate) fn must_prepare(&self, number: u64) -> bool {
+        self.turns.is_preparing(number)
     }
 
-    pub(crate) fn pass_turn(&mut self, number: u64) {
-        if self.turns.remove(&number) {
-            self.announce_turn();
-        }
+    pub(crate) fn take_awaited(&mut self, number: u64) -> Option<Bytes> {
+        self.get(number).awaited.take()
     }
 
-    /// How long to hold these changes back, so that the waiters of other nodes get their share.
-    pub(crate) fn pause_for(&mut self, changes: &[Change], now: Duration, random: u64) -> Duration {
-        let mut is_contest = false;
-        for (key, kind) in changes {
-            let Some(queue) = self.queues.get_mut(key) else { continue };
-            let brings_work = |(line, _): &(Line, _)| match line {
-                Line::Pops(wanted) => queue.kind.is_none() && *kind == Some(*wanted),
-                Line::Group(_) => kind.is_some(),
-                Line::Readers => false,
-            };
-            if !is_contest && queue.lines.iter().any(brings_work) {
-                is_contest = true;
-                if std::mem::replace(&mut queue.is_unserved, true) {
-                    self.fairness.on_loss();
-                }
+    pub(crate) fn offer(&mut self, number: u64, attempt: Member<RedisCaller>) {
+        self.turns.on_prepared(number, Prepared::Offered(attempt));
+    }
+
+    pub(crate) fn ask_for_turn(&mut self, number: u64) {
+        self.turns.on_prepared(number, Prepared::Alone);
+        self.announce_turn();
+    }
+
+    /// Takes an attempt back, unless it is being sent. The waiter must then leave.
+    pub(crate) fn withdraw(&mut self, number: u64) -> bool {
+        self.turns.remove(number)
+    }
+
+    /// The offered attempts that may leave now. If there are any, [`Self::on_sent`] must follow.
+    pub(crate) fn take_turn(&mut self) -> Vec<Member<RedisCaller>> {
+        let mut attempts = Vec::new();
+        for (number, attempt) in self.turns.take_offers() {
+            self.begin_attempt(number);
+            attempts.push(attempt);
+        }
+        // The first may be one that has to go alone.
+        self.announce_turn();
+        attempts
+    }
+
+    /// Whether a waiter may send its own request now. If so, [`Self::on_sent`] must follow.
+    pub(crate) fn take_turn_alone(&mut self, number: u64) -> bool {
+        let has_turn = self.turns.take_alone(number);
+        if has_turn {
+            self.begin_attempt(number);
+        }
+        has_turn
+    }
+
+    pub(crate) fn on_sent(&mut self, sender: Sender) {
+        self.turns.on_sent(sender);
+        self.announce_turn();
+    }
+
+    /// Wakes a waiter for each element that a client of this node is about to push. If other nodes
+    /// compete for the queue, its waiters get no such head start.
+    pub(crate) fn on_push(&mut self, key: &Key, kind: Kind, elements: usize) {
+        if !self.queues.contains_key(key) || self.fairness.is_contested(key) {
+            return;
+        }
+        for line in self.lines_of(key) {
+            if line != Line::Readers && line.kind() == kind {
+                self.wake_next(key, &line, elements);
             }
         }
-        if is_contest { self.fairness.next_pause(now, random) } else { Duration::ZERO }
     }
 
-    pub(crate) fn on_changes(&mut self, changes: Vec<Change>) {
-        let mut due = BTreeMap::<_, usize>::new();
+    /// Wakes the waiters for these changes, except for those of the queues that pause for the sake
+    /// of other nodes. Returns each new pause, after which [`Self::release`] must follow.
+    pub(crate) fn on_changes(
+        &mut self,
+        changes: Vec<Change>,
+        now: Duration,
+        random: u64,
+    ) -> Vec<(Key, Duration)> {
+        let mut changed = BTreeSet::new();
         for (key, kind) in changes {
-            let Some(queue) = self.queues.get_mut(&key) else { continue };
-            let was_filled = std::mem::replace(&mut queue.kind, kind).is_some();
-            queue.has_backlog = was_filled && kind.is_some();
-            let count = due.entry(key).or_default();
-            *count = match kind {
-                // A consumer's read is a change too, which wakes the next one.
-                Some(Kind::Stream) => *count + 1,
-                // The number of pops doubles with each round, so one large push soon serves all.
-                _ if was_filled => *count + 2,
-                _ => 1,
-            };
-        }
-        for (key, count) in due {
-            let Queue { lines, kind, .. } = &self.queues[&key];
-            let kind = *kind;
-            for line in lines.iter().map(|(line, _)| line.clone()).collect::<Vec<_>>() {
-                let count = match line {
-                    Line::Pops(_) | Line::Group(_) if kind == Some(line.kind()) => count,
-                    Line::Pops(_) => 0,
-                    // The consumers of a stream that is gone get an error.
-                    Line::Group(_) | Line::Readers => usize::MAX,
-                };
-                self.wake_next(&key, &line, count);
+            if let Some(queue) = self.queues.get_mut(&key) {
+                queue.on_change(kind);
+                changed.insert(key);
             }
+        }
+        let mut pauses = Vec::new();
+        for key in changed {
+            let queue = self.queues.get_mut(&key).expect("the key has waiters");
+            if queue.is_paused {
+                continue;
+            }
+            if queue.has_new_work
+                && let Some(pause) = self.fairness.next_pause(&key, now, random)
+            {
+                queue.is_paused = true;
+                pauses.push((key, pause));
+            } else {
+                self.release(&key, now);
+            }
+        }
+        pauses
+    }
+
+    /// Wakes the waiters for the latest changes of a key.
+    pub(crate) fn release(&mut self, key: &Key, now: Duration) {
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        queue.is_paused = false;
+        let due = std::mem::take(&mut queue.due);
+        let reports_loss = queue.end_work(now);
+        let kind = queue.kind;
+        for line in self.lines_of(key) {
+            let count = match line {
+                Line::Pops(_) | Line::Group(_) if kind == Some(line.kind()) => due,
+                // The element has gone to another node, which may not know that it has a rival. An
+                // attempt finds nothing, but shows the leader that this node waits too.
+                Line::Pops(_) if reports_loss => 1,
+                Line::Pops(_) => 0,
+                // The consumers of a stream that is gone get an error.
+                Line::Group(_) | Line::Readers => usize::MAX,
+            };
+            self.wake_next(key, &line, count);
         }
     }
 
@@ -362,10 +377,17 @@ impl Waiters {
         !is_used && self.polls.remove(&feed)
     }
 
+    fn lines_of(&self, key: &Key) -> Vec<Line> {
+        self.queues[key].lines.iter().map(|(line, _)| line.clone()).collect()
+    }
+
     fn wake_next(&mut self, key: &Key, line: &Line, count: usize) {
-        let line = self.queues.get_mut(key).expect("the key has waiters").line(line);
-        let asleep = line.iter().filter(|number| !self.all[number].is_woken);
+        let numbers = self.queues.get_mut(key).expect("the key has waiters").line(line);
+        let asleep = numbers.iter().filter(|number| !self.all[number].is_woken);
         for number in asleep.take(count).copied().collect::<Vec<_>>() {
+            if *line != Line::Readers {
+                self.get(number).awaited = Some(key.1.clone());
+            }
             self.wake(number);
         }
     }
@@ -374,14 +396,21 @@ impl Waiters {
         let waiter = self.get(number);
         waiter.is_woken = true;
         if !waiter.sleeps_on.is_empty() {
-            self.turns.insert(number);
-            self.announce_turn();
+            waiter.wake.notify_one();
+            self.turns.add(number);
         }
     }
 
+    fn begin_attempt(&mut self, number: u64) {
+        let waiter = self.get(number);
+        waiter.sleeps_on.clear();
+        waiter.has_tried = true;
+        waiter.was_woken = std::mem::take(&mut waiter.is_woken);
+    }
+
     fn announce_turn(&self) {
-        if let Some(first) = self.turns.first() {
-            self.all[first].wake.notify_one();
+        if let Some(next) = self.turns.next() {
+            self.all[&next].wake.notify_one();
         }
     }
 

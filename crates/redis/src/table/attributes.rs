@@ -84,6 +84,8 @@ pub enum Attribute {
     /// It stores its second or third argument as the string of its only key.
     StoresSecond,
     StoresThird,
+    /// It adds elements to its only key, for which blocked clients may be waiting.
+    Pushes,
     /// It replies with the string of its only key, and does nothing else.
     OnlyGets,
     /// It changes how later commands are answered, which it could not do within a transaction.
@@ -100,6 +102,7 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::NeedsIdleTime, "object|idletime"),
     (Attribute::StoresSecond, "set setnx getset"),
     (Attribute::StoresThird, "setex psetex"),
+    (Attribute::Pushes, "lpush rpush zadd xadd"),
     (Attribute::OnlyGets, "get"),
     (Attribute::NeverInTransaction, "auth hello client|reply client|tracking"),
     (Attribute::KeepsCaching, "client multi"),

@@ -158,7 +158,8 @@ impl RedisClients {
         for _ in 0..2 + self.random.below(2) {
             let commands = 1 + self.random.below(2) as u32;
             ids.extend((0..commands).map(|_| self.next_id()));
-            parts.push(Part { commands, reply_bytes: self.random.below(4) * APPEND_REPLY_BYTES });
+            let reply_bytes = self.random.below(4) * APPEND_REPLY_BYTES;
+            parts.push(Part { commands, reply_bytes, is_resumed: false });
         }
         let commands = self.append_commands(&ids);
         let call = GroupCall {
