@@ -56,11 +56,13 @@ pub struct GroupCall {
     #[prost(message, repeated, tag = "12")]
     pub parts: Vec<Part>,
     /// For a write of a large string whose pages were uploaded beforehand: the string's root row.
-    /// The call's only command has an empty string in place of the value.
+    /// The call's only command has an empty string in place of the value. From peer protocol 16 on,
+    /// callers use `uploaded` instead.
     #[prost(message, optional, boxed, tag = "13")]
     pub staged: Option<Box<Row>>,
     /// Whether the caller can read the pages of a large string itself. A `GET` of one then returns
-    /// [`Verdict::LargeString`] instead of the value.
+    /// [`Verdict::LargeString`] instead of the value. From peer protocol 16 on, callers use
+    /// `downloads` instead.
     #[prost(bool, tag = "14")]
     pub reads_pages: bool,
     /// Whether the output should have a [`Footprint`], for client-side caching.
@@ -86,6 +88,43 @@ pub struct GroupCall {
     /// With `awaited`, the id of the node on which those clients wait.
     #[prost(fixed64, tag = "32")]
     pub node: u64,
+    /// The large strings that the first unit stores, and whose pages were uploaded beforehand. Its
+    /// commands have the tokens in place of the values.
+    #[prost(message, repeated, tag = "33")]
+    pub uploaded: Vec<StandIn>,
+    /// Whether the caller reads the pages of the large strings that any unit would return. Such a
+    /// unit ends with [`Verdict::Unread`], unless `downloaded` has all of its strings.
+    #[prost(bool, tag = "34")]
+    pub downloads: bool,
+    /// The large strings whose pages the caller has read. While a key has the same root, replies
+    /// have the token in place of its value.
+    #[prost(message, repeated, tag = "35")]
+    pub downloaded: Vec<StandIn>,
+}
+
+/// A short string that takes the place of a large one in commands and replies.
+#[derive(Clone, Message)]
+pub struct StandIn {
+    /// Random, so that no stored value equals it.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub token: Bytes,
+    #[prost(message, required, tag = "2")]
+    pub string: LargeString,
+}
+
+/// A string in pages.
+#[derive(Clone, Message)]
+pub struct LargeString {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(message, required, tag = "2")]
+    pub root: Row,
+}
+
+#[derive(Clone, Message)]
+pub struct LargeStrings {
+    #[prost(message, repeated, tag = "1")]
+    pub all: Vec<LargeString>,
 }
 
 /// The client behind a call, for the slow log.
@@ -154,7 +193,7 @@ pub struct Stamp {
 #[derive(Clone, Message)]
 pub struct Output {
     /// `None` if nothing has run because the replies need more memory than the caller has reserved.
-    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14")]
+    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14, 32")]
     pub verdict: Option<Verdict>,
     /// The memory that the replies need, including any that exceeded the caller's reservation.
     #[prost(uint64, tag = "7")]
@@ -206,6 +245,9 @@ pub enum Verdict {
     /// The first command is a `GET` of the string with this root. The caller reads the pages.
     #[prost(message, tag = "14")]
     LargeString(Box<Row>),
+    /// The first unit would return these strings. The caller reads their pages, and calls again.
+    #[prost(message, tag = "32")]
+    Unread(LargeStrings),
 }
 
 impl From<Verdict> for Output {

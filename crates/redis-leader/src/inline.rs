@@ -78,7 +78,14 @@ pub(crate) fn evaluate(
     };
     let mut tier = Tier::shard();
     tier.budget = *budget;
-    let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
+    let result = unit::evaluate(
+        unit,
+        &mut source,
+        &call.downloaded,
+        scope,
+        &mut tier,
+        leader.services.for_units(),
+    );
     *budget = tier.budget;
     // After a guess, the result and any later miss may be wrong.
     if let Some(miss) = source.guesses.into_miss().or(source.miss) {

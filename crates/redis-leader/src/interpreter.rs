@@ -12,7 +12,7 @@ use kvorum_redis::paged::StringRoot;
 use kvorum_redis::{Attribute, Command, Kind, Notifications, paged};
 use prost::Message;
 
-use crate::call::{GroupCall, Mode, Words};
+use crate::call::{GroupCall, LargeString, Mode, StandIn, Words};
 use crate::command::{Prepared, ScriptSource, declared_keys};
 use crate::database::Database;
 use crate::pipeline_runner::CombinedProcedure;
@@ -59,6 +59,10 @@ impl Interpreter for RedisInterpreter {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
         let mut call = GroupCall::decode(input.clone()).ok()?;
         let steps = self.prepare(&mut call)?;
+        if let Some(root) = call.staged.take() {
+            let string = LargeString { key: steps.first()?.args.get(1)?.clone(), root: *root };
+            call.uploaded.push(StandIn { token: Bytes::new(), string });
+        }
         if call.mode() == Mode::Combined {
             // A combined call declares no keys to preload. Its rows are usually in memory, and it
             // asks for all missing ones together after its first evaluation.

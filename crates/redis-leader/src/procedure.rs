@@ -18,7 +18,7 @@ use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_redis::{Attribute, Budget, Error, Exhausted, Interruption};
 use prost::Message;
 
-use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies, journal_of};
+use crate::call::{GroupCall, LargeStrings, Mode, Output, Verdict, encode_replies, journal_of};
 use crate::command::Prepared;
 use crate::footprint::Trail;
 use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, note_call, scope_of};
@@ -92,12 +92,13 @@ impl Procedure for CallProcedure {
             rows.roll_back();
             return Ok(Output::from(Verdict::NeedsTime(())).encode_to_vec().into());
         }
-        if let Some(staged) = &self.call.staged
-            && matches!(progress.output.verdict, Some(Verdict::Replies(_)))
-            && !large_string::adopt(staged, &progress.done, rows)?
-        {
-            rows.roll_back();
-            return Ok(Output::from(verdict_of(PAGES_GONE.into())).encode_to_vec().into());
+        if matches!(progress.output.verdict, Some(Verdict::Replies(_))) {
+            for staged in &self.call.uploaded {
+                if !large_string::adopt(staged, &progress.done, rows)? {
+                    rows.roll_back();
+                    return Ok(Output::from(verdict_of(PAGES_GONE.into())).encode_to_vec().into());
+                }
+            }
         }
         if !progress.done.adds_data {
             rows.exempt_from_limit();
@@ -208,6 +209,14 @@ impl CallProcedure {
                 }
                 progress.finish(Some(Verdict::LargeString(Box::new(root))));
                 break;
+            }
+            // Keys that are loaded on demand may not fit in memory together.
+            if self.call.downloads && !self.call.loads_on_demand && progress.worker.is_none() {
+                let all = large_string::unread(unit, &self.call.downloaded, rows)?;
+                if !all.is_empty() {
+                    progress.finish(Some(Verdict::Unread(LargeStrings { all })));
+                    break;
+                }
             }
             let mut evaluated = match self.evaluate(unit, progress, rows)? {
                 UnitEnd::Evaluated(evaluated) => evaluated,

@@ -1,6 +1,8 @@
 //! The services that a leader needs from its environment. A node provides them with its storage
 //! engine and threads, and the simulator with deterministic substitutes.
 
+mod rivals;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,9 +11,9 @@ use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_script::{Limits, Run};
 
-use crate::rivals::Rivals;
 use crate::script_cache::ScriptCache;
 use crate::slow_unit::{SlowUnit, Worker};
+use rivals::Rivals;
 
 /// What the evaluation of a unit needs, on any thread.
 pub trait UnitServices {

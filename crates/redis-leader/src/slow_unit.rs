@@ -11,7 +11,7 @@ use kvorum_journal::{Detail, Guesses, Miss, Page, Range, Row, Snapshot, Transact
 use kvorum_redis::Interruption;
 use kvorum_script::{Limit, Limits};
 
-use crate::call::{GroupCall, Sender};
+use crate::call::{GroupCall, Sender, StandIn};
 use crate::command::Prepared;
 use crate::large_effects::LargeEffects;
 use crate::services::Leader;
@@ -79,6 +79,7 @@ pub struct SlowUnit {
     sender: Option<Box<Sender>>,
     /// Whether the shard replaces the unit's write with the root of a large string.
     has_staged_string: bool,
+    downloaded: Vec<StandIn>,
 }
 
 impl SlowUnit {
@@ -111,9 +112,15 @@ impl SlowUnit {
         let Leader { services, command_bytes, .. } = &*self.leader;
         let mut tier = Tier::worker(*command_bytes, scripts, Arc::clone(kill));
         let mut source = Remote { unit: self, kill, read, guesses: Guesses::default() };
-        let result =
-            unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units())
-                .and_then(|evaluated| self.finish(evaluated, &mut source));
+        let result = unit::evaluate(
+            &self.steps,
+            &mut source,
+            &self.downloaded,
+            self.scope,
+            &mut tier,
+            services.for_units(),
+        )
+        .and_then(|evaluated| self.finish(evaluated, &mut source));
         if kill.load(Ordering::Relaxed) {
             return UnitEnd::Stopped(Limit::Killed.error(&scripts).into());
         }
@@ -183,7 +190,8 @@ impl RunningUnit {
             scope,
             snapshot: rows.snapshot(),
             sender: call.sender.clone(),
-            has_staged_string: call.staged.is_some(),
+            has_staged_string: !call.uploaded.is_empty(),
+            downloaded: call.downloaded.clone(),
         };
         Self { worker: leader.services.start_worker(unit), unanswered: None }
     }

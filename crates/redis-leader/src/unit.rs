@@ -10,12 +10,13 @@ use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Budget, Entry, Error, Exhausted, Interruption, Kind, Message, Reply};
 use kvorum_ring::{Placement, Token};
 
+use crate::call::StandIn;
 use crate::command::{Prepared, check_key, keys_and_arguments};
 use crate::evaluator::UNKNOWN_TYPE;
 use crate::large_effects::LargeEffects;
-use crate::messages;
 use crate::services::UnitServices;
 use crate::tier::{Tier, within_limits};
+use crate::{large_string, messages};
 
 /// Where a unit reads the journal's rows. An error aborts the evaluation, and the unit has to start
 /// again from its first command.
@@ -105,15 +106,24 @@ impl From<Error> for Stop {
     }
 }
 
+/// The commands see the tokens of the `downloaded` strings in place of their values.
 pub fn evaluate(
     steps: &[Prepared],
     source: &mut dyn Source,
+    downloaded: &[StandIn],
     scope: Scope,
     tier: &mut Tier,
     services: &dyn UnitServices,
 ) -> Result<Evaluated, Stop> {
-    let mut rows =
-        Group { source, scope, services, has_unknown_type: false, matching: tier.budget };
+    let mut rows = Group {
+        source,
+        downloaded,
+        hidden: BTreeMap::new(),
+        scope,
+        services,
+        has_unknown_type: false,
+        matching: tier.budget,
+    };
     let granted = tier.budget.remaining();
     let mut database = Database::new(&mut rows, scope.settings);
     let mut replies = Vec::with_capacity(steps.len());
@@ -152,7 +162,12 @@ pub fn evaluate(
     let messages =
         effects.messages.iter().map(|message| messages::encode(scope.settings.number, message));
     let mut writes = Vec::with_capacity(effects.writes.len());
-    writes.extend(effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))));
+    writes.extend(
+        effects
+            .writes
+            .into_iter()
+            .map(|(key, entry)| (key, entry.map(|entry| row_of(rows.without_token(entry))))),
+    );
     Ok(Evaluated {
         replies,
         resolved: effects.resolved,
@@ -186,6 +201,9 @@ pub fn kind_of(row: &Row) -> Option<Kind> {
 
 struct Group<'a> {
     source: &'a mut dyn Source,
+    downloaded: &'a [StandIn],
+    /// The roots whose place a token has taken, by that token.
+    hidden: BTreeMap<Bytes, Entry>,
     scope: Scope,
     services: &'a dyn UnitServices,
     has_unknown_type: bool,
@@ -206,8 +224,20 @@ impl Group<'_> {
         if self.scope.slot.is_some() && Placement::Tag.token_of(key) != self.scope.slot {
             return Err(Interruption::OtherKey(key.clone()));
         }
-        let row = self.source.row(key, detail)?;
-        Ok(row.map(|row| entry_of(self.kind(&row), row)))
+        let Some(row) = self.source.row(key, detail)? else { return Ok(None) };
+        let token = large_string::token_of(self.downloaded, key, &row);
+        let entry = entry_of(self.kind(&row), row);
+        let Some(token) = token else { return Ok(Some(entry)) };
+        let stand_in = Entry::new(Kind::String, token.clone(), entry.expires_at_ms);
+        self.hidden.insert(token.clone(), entry);
+        Ok(Some(stand_in))
+    }
+
+    /// Puts the root back into a written entry that still has its token, as after `GETEX`.
+    fn without_token(&self, entry: Entry) -> Entry {
+        let Some(mut root) = self.hidden.get(&entry.bytes).cloned() else { return entry };
+        root.expires_at_ms = entry.expires_at_ms;
+        root
     }
 }
 

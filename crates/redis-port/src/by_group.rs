@@ -37,7 +37,7 @@ pub(crate) async fn prepare(
 pub(crate) async fn run_pipelined(db: Db<'_>, commands: &mut [Resolved]) -> Option<Vec<Reply>> {
     let mut steps = Vec::with_capacity(commands.len());
     for command in &mut *commands {
-        if large_string::position(command.command, &command.args).is_some() {
+        if large_string::positions(command.command, &command.args).next().is_some() {
             break;
         }
         let Ok(step) = prepare(db, command).await else { break };

@@ -4,7 +4,7 @@ use std::thread;
 
 use super::harness::{RELAXED, Raw, Value, random, start};
 use super::pipelines::ready;
-use crate::harness::{Cluster, wait_for};
+use crate::harness::{Cluster, Node, raise_file_limit, wait_for};
 
 const BUDGET_MIB: u64 = 128;
 /// The resident code of an optimised node. What an unoptimised one has on top is not counted.
@@ -54,6 +54,11 @@ fn first_error(reply: &Value) -> Option<&Value> {
     }
 }
 
+fn peak_mib(node: &Node) -> u64 {
+    let mib = |counter| node.process.as_ref().unwrap().memory(counter) >> 20;
+    mib("VmHWM") - mib("RssFile").saturating_sub(CODE_MIB)
+}
+
 /// Sends a pipeline from eight clients at once, each with its number in place of `@`.
 #[track_caller]
 fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
@@ -67,8 +72,7 @@ fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
         let running = Vec::from_iter(clients.iter().map(|client| scope.spawn(|| run(client))));
         running.into_iter().map(|client| client.join().unwrap()).collect()
     });
-    let mib = |counter| node.process.as_ref().unwrap().memory(counter) >> 20;
-    let peak = mib("VmHWM") - mib("RssFile").saturating_sub(CODE_MIB);
+    let peak = peak_mib(node);
     println!("{peak} MiB after {:.40}", commands[commands.len() / 2]);
     for found in errors {
         match error {
@@ -96,6 +100,64 @@ mod long {
 
 mod acceptance {
     use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn ten_thousand_idle_connections_stay_within_the_budget() {
+        raise_file_limit();
+        let cluster = node_with_pages("single");
+        let node = cluster.node("n1");
+        let before = peak_mib(node);
+        let mut connections = Vec::new();
+        for _ in 0..9990 {
+            let mut client = Raw::connect(&node.redis);
+            assert_eq!(client.run("GET none"), Value::Null);
+            connections.push(client);
+        }
+        let peak = peak_mib(node);
+        println!("the peak has risen from {before} to {peak} MiB");
+        assert!(peak <= BUDGET_MIB * 5 / 4);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_largest_strings_stay_within_the_budget_with_any_command() {
+        let cluster = start(3, &["--memory", &format!("{BUDGET_MIB}MiB")]);
+        let words = (BUDGET_MIB << 20) / 16 / 16;
+        let value: String = (0..words).map(|seed| format!("{:016x}", random(seed))).collect();
+        assert_eq!(ready(&cluster.node("n1").redis).call(&["SET", "report", &value]), Value::ok());
+        for pipeline in [
+            "GET report",
+            "MULTI; SET copy #; EXPIRE copy 1000; EXEC",
+            "GETEX report EX 1000",
+            "SET report # GET",
+            "MSET report #",
+            "MGET report copy",
+            "SET own@ #; GETDEL own@",
+            "APPEND own@ #; DEL own@",
+            "SETRANGE report 0 #",
+            "GETRANGE report 0 -1",
+            "COPY report own@ REPLACE",
+            "EVAL return(redis.call('set',KEYS[1],ARGV[1])) 1 own@ #",
+        ] {
+            let run = |node: &Node| {
+                let pipeline = pipeline.replace('@', &node.name).replace('#', &value);
+                let commands = Vec::from_iter(pipeline.split("; "));
+                let mut client = Raw::connect(&node.redis);
+                for _ in 0..3 {
+                    assert_eq!(client.pipeline(&commands).iter().find_map(first_error), None);
+                }
+            };
+            thread::scope(|scope| {
+                for node in &cluster.nodes {
+                    scope.spawn(|| run(node));
+                }
+            });
+            let peaks = Vec::from_iter(cluster.nodes.iter().map(peak_mib));
+            println!("{peaks:?} MiB after {pipeline}");
+            assert!(peaks.iter().all(|peak| *peak <= BUDGET_MIB * 5 / 4));
+        }
+    }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]

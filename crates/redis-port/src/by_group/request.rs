@@ -11,7 +11,9 @@ use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
 use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
-use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
+use kvorum_redis_leader::call::{
+    GroupCall, LargeString, Mode, Output, Stamp, Verdict, Words, decode_replies,
+};
 use kvorum_redis_leader::footprint::Footprint;
 use kvorum_redis_leader::tier::Tier;
 use kvorum_redis_leader::unit::{Empty, Scope, Stop};
@@ -19,7 +21,7 @@ use kvorum_redis_leader::{Prepared, declared_keys, unit};
 use kvorum_ring::Placement;
 use prost::Message;
 
-use super::large_string::{self, Unconfirmed};
+use super::large_string::{self, Strings};
 use super::ranges::{self, ANY_KEY};
 use super::wake_ups;
 use crate::db::Db;
@@ -43,8 +45,6 @@ const BYTES_PER_UNLOADED_KEY: usize = 128;
 /// The memory for each reply of a pipeline across journals, besides the estimate from earlier
 /// calls. Such a call wastes its remaining locks if it has to end early.
 const CROSSING_REPLY_BYTES: usize = 256;
-/// How often the pages of a large string are read outside its transaction.
-const MAX_PAGE_READS: u32 = 2;
 
 pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
@@ -86,8 +86,6 @@ pub(crate) async fn run(
         watched: watched.clone(),
         has_short_timeout: count <= QUICK_KEYS,
         loads_on_demand,
-        reads_pages: mode == Mode::Pipeline
-            && steps.iter().any(|step| step.command.has(Attribute::OnlyGets)),
         wants_reads: cache_mode.tracks_reads,
         is_no_use: cache_mode.is_no_use,
         crosses_journals: db.crosses_journals,
@@ -97,12 +95,12 @@ pub(crate) async fn run(
         call.awaited.push(key.clone());
         call.node = db.host().facts().id.0;
     }
-    if let [Prepared { command, args, .. }] = steps
-        && mode == Mode::Pipeline
-        && let Some(position) = large_string::position(command, args)
-    {
-        call.staged = Some(Box::pin(large_string::stage(db, &args[1], &args[position])).await?);
-        call.commands[0].args[position] = Bytes::new();
+    large_string::offer_downloads(db, steps, &mut call);
+    let mut strings = Strings::default();
+    let is_large =
+        |step: &Prepared| large_string::positions(step.command, &step.args).next().is_some();
+    if steps.len() == first_unit && steps.iter().any(is_large) {
+        Box::pin(strings.upload(db, steps, &mut call)).await?;
     }
     if writes && could_overtake_messages(db, key.as_deref().unwrap_or(&ANY_KEY)) {
         Box::pin(pubsub::await_messages(db)).await.map_err(Fault::in_preparation)?;
@@ -110,8 +108,6 @@ pub(crate) async fn run(
     for Prepared { command, args, .. } in &*steps {
         wake_ups::anticipate(db.shared(), db.database, command, args);
     }
-    let mut unconfirmed: Option<Unconfirmed> = None;
-    let mut page_reads = 0;
     let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
     let reply_bytes = if db.crosses_journals { CROSSING_REPLY_BYTES } else { size_of::<Reply>() };
     let mut cost = Cost::Request(copies + steps.len() * reply_bytes);
@@ -120,6 +116,10 @@ pub(crate) async fn run(
     // The size of the reply, once the leader has named it.
     let mut needed = 0;
     loop {
+        // A string may be returned many times, and each reply needs a copy of it on its way out.
+        if strings.reply_bytes(&steps[..first_unit]) > limits.command {
+            return Err(limits.too_large(FEWER_KEYS).into());
+        }
         let permit = db.acquire(cost).await?;
         call.key = key.clone().unwrap_or(ANY_KEY);
         call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
@@ -174,23 +174,25 @@ pub(crate) async fn run(
                 if db.is_blocking && !output.resolved.is_empty() {
                     steps[0].args = output.resolved;
                 }
-                return decode(&replies).map(Some);
+                let mut replies = decode(&replies)?;
+                strings.fill_in(&mut replies);
+                return Ok(Some(replies));
             }
+            Some(Verdict::Unread(unread)) => {
+                call.commands.truncate(first_unit);
+                Box::pin(strings.download(db, unread.all, &mut call)).await?;
+                retry = db.patient().retry();
+            }
+            // The leader of an earlier version leaves it to this node to compare the roots.
             Some(Verdict::LargeString(root)) => {
-                // Each write of a page also writes the root. Under the same root, the pages that
-                // were read before are those of this instant.
-                if let Some(read) = unconfirmed.take().filter(|read| read.is_of(&root)) {
+                if let Some(value) = strings.with_root(&root) {
                     note_footprint(db, &steps[..1], output.footprint, None);
-                    return Ok(Some(vec![Reply::Bulk(read.value)]));
+                    return Ok(Some(vec![Reply::Bulk(value.clone())]));
                 }
-                // A string that keeps changing is read in one transaction, which cannot starve.
-                page_reads += 1;
-                call.reads_pages = page_reads <= MAX_PAGE_READS;
                 call.commands.truncate(1);
                 call.is_no_use = true;
-                if call.reads_pages {
-                    unconfirmed = Box::pin(large_string::read(db, &steps[0].args[1], root)).await?;
-                }
+                let unread = vec![LargeString { key: steps[0].args[1].clone(), root: *root }];
+                Box::pin(strings.download(db, unread, &mut call)).await?;
                 retry = db.patient().retry();
             }
             Some(Verdict::Refused(error)) if mode != Mode::Transaction => {
@@ -374,7 +376,8 @@ async fn run_on_nothing(
     let leading = Arc::clone(&db.shared().leading);
     let unit = if mode == Mode::Pipeline { &steps[..1] } else { &*steps }.to_vec();
     let task =
-        move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, scope, tier, &*leading) {
+        move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, &[], scope, tier, &*leading)
+        {
             Ok(evaluated) => Ok(evaluated),
             Err(Stop::Refused(error)) => Err(error),
             Err(Stop::Interrupted(_)) => Err(Exhausted.into()),

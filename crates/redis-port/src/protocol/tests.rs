@@ -277,6 +277,30 @@ async fn a_client_that_times_out_before_its_pop_can_run_passes_the_job_on() {
 }
 
 #[tokio::test]
+async fn the_pops_that_a_push_wakes_share_one_procedure() {
+    let (_host, connect) = serve(SINGLE).await;
+    let mut producer = connect().await;
+    producer.check("SET a 1", "+OK").await;
+    let mut workers = Vec::new();
+    for _ in 0..8 {
+        let mut worker = connect().await;
+        worker.check("PING; BLPOP jobs 0", "+PONG").await;
+        workers.push(worker);
+    }
+    // The start of the node's poll wakes all waiters. They sleep again once no more calls come.
+    let mut before = 0;
+    while before != combined_calls() {
+        before = combined_calls();
+        producer.check("EVAL return(redis.call('get','a')) 0", "1").await;
+    }
+    producer.check("RPUSH jobs 0 1 2 3 4 5 6 7", ":8").await;
+    for (job, worker) in workers.iter_mut().enumerate() {
+        worker.expect(&format!("*2 jobs {job}")).await;
+    }
+    assert!((1..=2).contains(&(combined_calls() - before)), "one for the push, one for the pops");
+}
+
+#[tokio::test]
 async fn the_connections_of_a_turn_share_a_procedure_and_fail_alone() {
     let (_host, connect) = serve(SINGLE).await;
     let mut clients = [connect().await, connect().await, connect().await];

@@ -84,6 +84,12 @@ pub enum Attribute {
     /// It stores its second or third argument as the string of its only key.
     StoresSecond,
     StoresThird,
+    /// It stores the argument after each key as that key's string.
+    StoresPairs,
+    /// It stores, returns or keeps the strings of its keys whole, and never looks into one.
+    KeepsStringsWhole,
+    /// It reads keys that are not among its arguments.
+    FindsKeys,
     /// It adds elements to its only key, for which blocked clients may be waiting.
     Pushes,
     /// It replies with the string of its only key, and does nothing else.
@@ -102,6 +108,13 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::NeedsIdleTime, "object|idletime"),
     (Attribute::StoresSecond, "set setnx getset"),
     (Attribute::StoresThird, "setex psetex"),
+    (Attribute::StoresPairs, "mset msetnx"),
+    (
+        Attribute::KeepsStringsWhole,
+        "set setex psetex setnx getset mset msetnx get getex getdel mget",
+    ),
+    (Attribute::KeepsStringsWhole, "expire pexpire expireat pexpireat persist"),
+    (Attribute::FindsKeys, "sort sort_ro eval evalsha eval_ro evalsha_ro"),
     (Attribute::Pushes, "lpush rpush zadd xadd"),
     (Attribute::OnlyGets, "get"),
     (Attribute::NeverInTransaction, "auth hello client|reply client|tracking"),

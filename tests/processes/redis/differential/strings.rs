@@ -31,6 +31,13 @@ const FIXED: &str = "
   | CLIENT TRACKING ON OPTIN OPTOUT | CLIENT TRACKING ON OPTIN NOLOOP | CLIENT CACHING NO
   | CLIENT TRACKINGINFO | CLIENT TRACKING ON BCAST | CLIENT TRACKING OFF | CLIENT GETREDIR";
 
+/// Commands that run on stand-ins, and some that must not. `A` and `B` are large values.
+const WHOLE_STRINGS: &str = "
+    MSET a A b small a B | GETEX a EXAT 4000000000 | EXPIRETIME a | SET a A NX GET | MSETNX a A c B
+  | MULTI ; GETEX a PERSIST ; SET b A GET ; SET a small ; MGET a b b ; EXEC | TTL a
+  | MULTI ; SET a B ; STRLEN a ; RENAME b c ; GET c ; EXEC | SET a small ; GETSET c B ; GETDEL c
+  | RPUSH c x ; MULTI ; SET c A GET ; SET a A ; DEL a ; EXEC | MGET a b c";
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn large_strings_encodings_and_moves_are_as_in_redis() {
@@ -40,7 +47,13 @@ fn large_strings_encodings_and_moves_are_as_in_redis() {
     let commands = Vec::from_iter(COMMANDS.split('|'));
     let drawn = (0..STEPS).map(|step| commands[random(step) as usize % commands.len()]);
     let mut differences = String::new();
-    for (step, command) in drawn.chain(["MGET k0 k1"]).chain(FIXED.split('|')).enumerate() {
+    for (step, command) in drawn
+        .chain(["MGET k0 k1"])
+        .chain(WHOLE_STRINGS.split('|'))
+        .chain(["DEL a b c"])
+        .chain(FIXED.split('|'))
+        .enumerate()
+    {
         let pipeline = expand(command, step);
         let [ours, redis] = servers.each_mut().map(|server| exchange(server, &pipeline));
         for (ours, redis) in ours.iter().zip(&redis).filter(|(ours, redis)| !agree(ours, redis)) {
@@ -79,6 +92,7 @@ fn expand(commands: &str, step: usize) -> Vec<Args> {
         Bytes::from(match word {
             "$" => format!("k{}", draw(2)),
             "#" => format!("<{step:09}>").repeat(offset / 11 + 1)[..offset].to_owned(),
+            "A" | "B" => word.repeat(BOUNDARIES[5]),
             "@" => (8 * offset + draw(8)).to_string(),
             _ => word.replace('?', &offset.to_string()),
         })

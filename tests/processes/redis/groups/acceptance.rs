@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::{SINGLE, array, connect, subscribe};
+use super::{SINGLE, array, block, connect, subscribe};
 use crate::harness::{Node, Process, assert_success, finish, raise_file_limit, wait_for};
-use crate::redis::harness::{Value, start};
+use crate::redis::harness::{Value, start, words};
 use crate::redis::server::fields;
 
 #[test]
@@ -63,6 +63,43 @@ fn thousands_of_waiting_clients_fit_the_budget_and_use_almost_no_cpu() {
     let peaks = Vec::from_iter(processes().map(|process| process.memory("VmHWM") >> 20));
     println!("peak memory: {peaks:?} MiB");
     assert!(peaks.iter().all(|peak| *peak <= BUDGET_MIB));
+}
+
+#[test]
+#[ignore = "cargo xtask acceptance runs it"]
+fn workers_on_all_nodes_get_a_fair_share_of_a_slow_queue() {
+    const JOBS: usize = 150;
+    /// Longer than the pauses of a contested queue, so that each job finds all workers waiting.
+    const BETWEEN_JOBS: Duration = Duration::from_millis(50);
+    let cluster = start(3, &SINGLE);
+    // The producer's node has a head start, and so has the leader's.
+    for producer in &cluster.nodes {
+        let queue = format!("jobs-from-{}", producer.name);
+        let mut producer = connect(producer, 0);
+        let shares = std::thread::scope(|scope| {
+            let workers = ["n1", "n2", "n3"].map(|node| {
+                let pop = format!("BRPOP {queue} 0");
+                let (mut worker, _) = block(cluster.node(node), 0, &pop);
+                scope.spawn(move || {
+                    let mut jobs = 0;
+                    while worker.read().items()[1] != Value::bulk("stop") {
+                        jobs += 1;
+                        worker.send(&words(&pop));
+                    }
+                    jobs
+                })
+            });
+            for _ in 0..JOBS {
+                producer.run(&format!("LPUSH {queue} job"));
+                std::thread::sleep(BETWEEN_JOBS);
+            }
+            producer.run(&format!("LPUSH {queue} stop stop stop"));
+            workers.map(|worker| worker.join().unwrap())
+        });
+        println!("{queue}: {shares:?}");
+        assert_eq!(shares.iter().sum::<usize>(), JOBS);
+        assert!(shares.iter().all(|share| *share >= JOBS / 10), "{queue}: {shares:?}");
+    }
 }
 
 #[test]

@@ -20,8 +20,18 @@ fn block(waiters: &mut Waiters, command: &str) -> FirstAttempt {
     first
 }
 
-fn change(kind: Option<Kind>) -> Vec<Change> {
-    vec![((Database::new(0), "a".into()), kind)]
+fn key(name: &'static str) -> Key {
+    (Database::new(0), name.into())
+}
+
+/// Shows changes of one key, and returns whether that begins a pause.
+fn change(waiters: &mut Waiters, name: &'static str, kinds: &[Option<Kind>]) -> bool {
+    let changes = kinds.iter().map(|kind| (key(name), *kind)).collect();
+    !waiters.on_changes(changes, Duration::from_secs(waiters.arrivals), 1).is_empty()
+}
+
+fn woken(waiters: &Waiters) -> Vec<u64> {
+    waiters.all.keys().copied().filter(|number| waiters.must_prepare(*number)).collect()
 }
 
 #[test]
@@ -30,9 +40,9 @@ fn a_new_pop_goes_behind_the_waiters_for_any_of_its_keys() {
     assert_eq!(block(waiters, "BLPOP a 0"), FirstAttempt::Now);
     assert_eq!(block(waiters, "BRPOP a 0"), FirstAttempt::WhenWoken);
     assert_eq!(block(waiters, "BZPOPMIN a 0"), FirstAttempt::Now);
-    assert!(waiters.turns.is_empty());
+    assert_eq!(woken(waiters), []);
     assert_eq!(block(waiters, "BLPOP b a 0"), FirstAttempt::InTurn);
-    assert_eq!(waiters.turns, [1, 4].into());
+    assert_eq!(woken(waiters), [1, 4]);
 }
 
 #[test]
@@ -42,7 +52,7 @@ fn a_waiter_that_has_not_tried_does_so_once_it_is_first() {
         block(waiters, "BLPOP a 0");
     }
     waiters.leave(1, false);
-    assert_eq!(waiters.turns, [2].into());
+    assert_eq!(woken(waiters), [2]);
 }
 
 #[test]
@@ -53,10 +63,10 @@ fn an_entry_wakes_one_consumer_of_each_group_and_all_other_readers() {
     }
     block(waiters, "XREAD BLOCK 0 STREAMS a $");
     block(waiters, "XREAD BLOCK 0 STREAMS a $");
-    waiters.on_changes(change(Some(Kind::Stream)));
-    assert_eq!(waiters.turns, [1, 3, 5, 6].into());
-    waiters.on_changes(change(None));
-    assert_eq!(waiters.turns.len(), 6);
+    change(waiters, "a", &[Some(Kind::Stream)]);
+    assert_eq!(woken(waiters), [1, 3, 5, 6]);
+    change(waiters, "a", &[None]);
+    assert_eq!(woken(waiters).len(), 6);
 }
 
 #[test]
@@ -71,20 +81,48 @@ fn only_waiters_with_many_keys_can_lack_memory() {
 }
 
 #[test]
-fn a_node_pauses_for_each_element_only_while_others_take_some() {
-    let pauses = |is_served_here: bool| {
+fn only_a_contested_queue_pauses() {
+    let waiters = &mut Waiters::new(0);
+    block(waiters, "BLPOP shared 0");
+    waiters.fairness.set_contested(&key("shared"), true);
+    assert!(change(waiters, "shared", &[Some(Kind::List)]));
+    for number in 2..100 {
+        block(waiters, "BLPOP own 0");
+        assert!(!change(waiters, "own", &[Some(Kind::List)]));
+        assert_eq!(woken(waiters), [number]);
+        waiters.leave(number, true);
+    }
+    assert!(!change(waiters, "shared", &[Some(Kind::List)]), "the pause goes on");
+    assert_eq!(woken(waiters), []);
+    waiters.release(&key("shared"), Duration::ZERO);
+    assert_eq!(woken(waiters), [1]);
+}
+
+#[test]
+fn a_push_on_this_node_wakes_waiters_at_once_unless_the_queue_is_contested() {
+    let waiters = &mut Waiters::new(0);
+    for command in ["BLPOP a 0", "BZPOPMIN a 0", "BLPOP a 0", "BLPOP a 0"] {
+        block(waiters, command);
+    }
+    waiters.on_push(&key("a"), Kind::List, 2);
+    assert_eq!(woken(waiters), [1, 3]);
+    waiters.fairness.set_contested(&key("a"), true);
+    waiters.on_push(&key("a"), Kind::List, 1);
+    assert_eq!(woken(waiters), [1, 3]);
+}
+
+#[test]
+fn a_node_shows_the_leader_that_it_has_lost_an_element() {
+    for (is_served_here, attempts) in [(false, 1), (true, 0)] {
         let waiters = &mut Waiters::new(0);
         block(waiters, "BLPOP a 0");
-        let mut pauses = 0;
-        for second in 1..=160 {
-            block(waiters, "BLPOP a 0");
-            let pause =
-                waiters.pause_for(&change(Some(Kind::List)), Duration::from_secs(second), 1);
-            pauses += u32::from(!pause.is_zero());
-            waiters.leave(second, is_served_here);
+        block(waiters, "BLPOP a 0");
+        if is_served_here {
+            waiters.leave(1, true);
         }
-        pauses
-    };
-    assert_eq!(pauses(false), 160);
-    assert_eq!(pauses(true), 15 + 10);
+        change(waiters, "a", &[Some(Kind::List), None]);
+        let reports = woken(waiters).into_iter().filter_map(|number| waiters.take_awaited(number));
+        assert_eq!(reports.count(), attempts);
+        assert_eq!(woken(waiters).len(), attempts);
+    }
 }
