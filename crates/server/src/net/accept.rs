@@ -179,11 +179,11 @@ impl Port {
             match next_connection(&listeners, &self.stalls, &mut delayed_since).await {
                 Ok((listener, stream)) => match self.make_room(stream, &mut arriving).await {
                     Ok(stream) => {
-                        let task = tokio::spawn(Arc::clone(self).hand_over(
-                            stream,
-                            listener,
-                            delayed_since,
-                        ));
+                        // A handle keeps its task's memory, even once that has finished. The box
+                        // is freed with the future.
+                        let handing = Arc::clone(self).hand_over(stream, listener, delayed_since);
+                        let task = tokio::spawn(Box::pin(handing));
+                        while arriving.pop_front_if(|(_, task)| task.is_finished()).is_some() {}
                         arriving.push_back((Instant::now(), task));
                     }
                     Err(stream) => self.rejections.reject(&stream),
