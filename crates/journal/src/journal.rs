@@ -51,6 +51,7 @@ use crate::log::{Decoder, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
 use crate::table::Table;
+use crate::transaction::timeline::Timeline;
 use crate::{
     Activity, Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range,
     Reply, Request, Row, Ticket, Transaction, Usage, Wait, Watch,
@@ -178,6 +179,7 @@ pub struct Journal<C> {
     /// need them.
     images_until: Duration,
     announcer: Announcer<C>,
+    timeline: Timeline,
 
     // Expiry, and the size limit.
     sweep: Sweep,
@@ -420,6 +422,7 @@ impl<C> Journal<C> {
             watchers: Vec::new(),
             images_until: Duration::ZERO,
             announcer: Announcer::default(),
+            timeline: Timeline::default(),
             sweep: Sweep::default(),
             census: Census::default(),
             limit: Limit::default(),
@@ -577,6 +580,7 @@ impl<C> Journal<C> {
         // Between the slices of a large commit, the rows or the counters also show only a part of
         // it. All other work waits, so that it sees the whole commit or none of it.
         if self.stage != Stage::Recovering && !self.is_between_slices() {
+            self.timeline.note(conditions.now, self.state.version);
             self.announce();
             // Start the next write of a flush only while no entry is in flight. It then leaves
             // together with the next entry and shares its disk sync, instead of delaying that
@@ -591,6 +595,7 @@ impl<C> Journal<C> {
             self.start_eviction();
             self.advance_across();
             self.fill_batch(&mut evaluate);
+            self.timeline.note(conditions.now, self.state.version);
         }
         if self.stage != Stage::Recovering && !self.is_between_slices() {
             self.start_census();

@@ -59,4 +59,5 @@ pub use request::{Attempt, Reply, Request};
 pub use salvage::{Salvage, Salvaged};
 pub use snapshot::{Prepared, Replaced, Snapshot};
 pub use transaction::guess::{Detail, Guesses};
+pub use transaction::timeline::PastVersion;
 pub use transaction::{Counts, Miss, Transaction};

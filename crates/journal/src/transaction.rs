@@ -4,6 +4,7 @@ pub(crate) mod across;
 pub(crate) mod foreign;
 pub(crate) mod guess;
 pub(crate) mod relocation;
+pub(crate) mod timeline;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use kvorum_commit::Claim;
 
 use self::foreign::{Access, Location, Wants};
 use self::relocation::Original;
+use self::timeline::Timeline;
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
@@ -129,6 +131,7 @@ pub struct Transaction<'a> {
     /// The range that `page` was read from, if there is one.
     pub(crate) range: Option<&'a Range>,
     pub(crate) tail: &'a Tail,
+    pub(crate) timeline: &'a Timeline,
     /// The commits of the open batch and of the batch in flight.
     pub(crate) uncommitted: [&'a Commit; 2],
     pub(crate) state: &'a State,

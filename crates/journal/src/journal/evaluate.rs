@@ -334,6 +334,7 @@ impl<C> Journal<C> {
             page,
             range: job.scan.as_ref().map(|scan| &scan.range),
             tail: &self.tail,
+            timeline: &self.timeline,
             uncommitted: [&self.batch.commit, &self.sent.commit],
             state: &self.state,
             read_epoch: self.read_epoch,
