@@ -7,8 +7,14 @@ mod differential;
 #[cfg(feature = "slow")]
 mod eviction;
 #[cfg(feature = "slow")]
+mod flush;
+#[cfg(feature = "slow")]
 mod large;
 mod memcached;
+#[cfg(feature = "slow")]
+mod memcached_limits;
+#[cfg(feature = "slow")]
+mod packet;
 #[cfg(feature = "slow")]
 mod protection;
 #[cfg(feature = "slow")]

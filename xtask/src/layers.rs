@@ -149,6 +149,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "kvorum-memcached",
         &[
+            "kvorum-vclock",
             "kvorum-frontend",
             "kvorum-journal",
             "kvorum-node",

@@ -183,6 +183,10 @@ pub trait Principal: Send + Sync {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>>;
 
+    /// Authorises and audits a truncation that the protocol carries out itself, key by key. It
+    /// fails if the keyspace is protected.
+    fn admit_flush(&self, target: Target) -> BoxFuture<'_, Result<(), Failure>>;
+
     /// Sets the notification bits of a keyspace that exists, and waits for the live members. They
     /// also become the default for those of `others` that the client may write.
     fn set_notifications(

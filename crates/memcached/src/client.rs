@@ -1,7 +1,9 @@
 //! A logged-in client's requests to the keyspace, with their rights, memory and retries.
 
+mod flush;
 mod keyspace;
 mod large;
+mod stats;
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -20,6 +22,7 @@ use prost::Message;
 use crate::combiner::{Admitted, Group};
 use crate::command::{Answers, Call, Command, OVERHEAD_BYTES, Outcome, Pipeline, Status};
 use crate::stats::Counters;
+pub(crate) use flush::Scope;
 pub(crate) use keyspace::Port;
 
 /// A larger pipeline gains little from being combined, and would hold up the others.
@@ -60,6 +63,11 @@ impl Client {
 
     pub(crate) fn counters(&self) -> &Counters {
         &self.port.counters[self.shard]
+    }
+
+    /// Frees the memory that answered requests have left unused.
+    pub(crate) fn shrink(&self) {
+        self.link.shrink();
     }
 
     /// Why the connection must end, once its credentials are no longer accepted.
@@ -207,7 +215,12 @@ impl Client {
                 .await
                 .unwrap_or_else(|_| Err(Failure::Indeterminate("the node has stopped".into())))?
         } else {
-            let call = Call { pipelines: vec![pipeline], may_write: writes, crosses_journals };
+            let call = Call {
+                pipelines: vec![pipeline],
+                may_write: writes,
+                crosses_journals,
+                reads_whole: false,
+            };
             Box::pin(self.send_alone(call, right, timeout)).await?
         };
         let growth = if answers.outcomes.len() < commands.len() { 2 } else { 1 };

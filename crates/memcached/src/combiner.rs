@@ -66,7 +66,7 @@ impl Caller for MemcachedCaller {
             .iter_mut()
             .map(|(admitted, _)| std::mem::take(&mut admitted.pipeline))
             .collect();
-        let call = Call { pipelines, may_write: group.writes, crosses_journals: false };
+        let call = Call { pipelines, may_write: group.writes, ..Call::default() };
         let request = ClientRequest::new(group.keyspace, timeout, call.operation());
         let mut result = call.answers(self.host.call_combined(request).await);
         for (index, (_, sender)) in members.into_iter().enumerate() {

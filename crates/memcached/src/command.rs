@@ -9,6 +9,13 @@ use prost::{Enumeration, Message};
 
 /// memcached's usual port.
 pub(crate) const INTERPRETER: InterpreterId = InterpreterId::new(11211);
+/// Runs the calls that [read a large value whole](Call::reads_whole), for which it has a higher
+/// limit. Leaders have it from peer protocol 16 on.
+pub(crate) const WHOLE_READ_INTERPRETER: InterpreterId = InterpreterId::new(11212);
+/// A larger time is a Unix time.
+pub(crate) const MAX_RELATIVE_SECONDS: i64 = 30 * 24 * 60 * 60;
+/// `append` and `prepend` rewrite the whole value in one commit.
+pub(crate) const MAX_JOINED_BYTES: usize = 4 << 20;
 /// The memory of a command or an outcome, besides its key and value.
 pub(crate) const OVERHEAD_BYTES: usize = 256;
 
@@ -25,8 +32,8 @@ pub(crate) enum Verb {
     Decrement = 8,
 }
 
-/// A text or meta command on one key. Times are as clients give them: 0 is never, up to 30 days is
-/// relative, and more is a Unix time.
+/// A command on one key, in any protocol. Times are as clients give them: 0 is never, up to 30 days
+/// is relative, and more is a Unix time.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     #[prost(enumeration = "Verb", tag = "1")]
@@ -122,6 +129,9 @@ pub(crate) struct Outcome {
     pub(crate) was_used: bool,
     #[prost(uint64, tag = "13")]
     pub(crate) idle_seconds: u64,
+    /// Whether the item was missing, and a read, an increment or a decrement has created it.
+    #[prost(bool, tag = "14")]
+    pub(crate) is_created: bool,
 }
 
 /// Consecutive commands of one connection, in one group of keys.
@@ -144,6 +154,9 @@ pub(crate) struct Call {
     /// `range`. The leader then runs as many commands as it can lock the keys of.
     #[prost(bool, tag = "11")]
     pub(crate) crosses_journals: bool,
+    /// Whether a large value is returned in place of its root.
+    #[prost(bool, tag = "12")]
+    pub(crate) reads_whole: bool,
 }
 
 /// The outcomes of a pipeline's first commands. The others have had no effect.
@@ -208,7 +221,8 @@ impl Call {
     }
 
     pub(crate) fn operation(&self) -> ClientOperation {
-        let mut invocation = Invocation::new(INTERPRETER, self.encode_to_vec().into());
+        let interpreter = if self.reads_whole { WHOLE_READ_INTERPRETER } else { INTERPRETER };
+        let mut invocation = Invocation::new(interpreter, self.encode_to_vec().into());
         invocation.needs_space = self.commands().any(Command::adds_data);
         // The node repeats the call under this id if the leader changes.
         let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };

@@ -8,14 +8,17 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use kvorum_frontend::memory::Account;
+use kvorum_frontend::memory::{Account, Reservation};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Accepted, Bearer, Failure, random};
 
-use crate::client::{Client, Port, Results};
-use crate::command::{Command, Verb};
-use crate::parser::{Parser, Request};
-use crate::reply::{self, Style, line};
+use crate::arrival::OwnWrites;
+use crate::binary::{Code, Echo, Response};
+use crate::client::{Client, Port, Results, Scope};
+use crate::command::{Command, Outcome, Status, Verb};
+use crate::flush::fingerprint;
+use crate::parser::{Credentials, Parser, Request};
+use crate::reply::{Form, Style, line};
 use crate::stats::VERSION;
 use crate::stream::Stream;
 
@@ -40,6 +43,9 @@ struct Connection {
     is_skipping: bool,
     /// How long the last call has taken, if more requests were waiting behind it.
     waited: Duration,
+    own_writes: OwnWrites,
+    /// For `own_writes`, during a long pipeline.
+    own_writes_memory: Option<Reservation>,
 }
 
 enum Login {
@@ -74,38 +80,42 @@ impl Call {
     }
 }
 
-pub(crate) async fn serve(port: Arc<Port>, accepted: Accepted) {
+/// The future lasts as long as the connection, so it holds only what an idle connection needs. The
+/// state of running requests is allocated when they arrive.
+pub(crate) fn serve(port: Arc<Port>, accepted: Accepted) -> impl Future<Output = ()> {
     let Accepted { socket, remote, backlog, shard, .. } = accepted;
     // The ids of Redis connections, which use the same allowance, lack this bit.
     let account = Account::open(&port.host.facts().allowance, random() | 1 << 63);
     port.counters[shard].accepted.fetch_add(1, Ordering::Relaxed);
-    let mut connection = Connection {
+    port.counters[shard].open.fetch_add(1, Ordering::Relaxed);
+    let mut connection = Box::new(Connection {
+        stream: Stream::new(Arc::clone(&port), shard, socket, backlog, account.clone()),
         port,
         shard,
         remote,
         account: account.clone(),
-        stream: Stream::new(socket, backlog, account.clone()),
         parser: Parser::default(),
         login: Login::NotYet,
         is_skipping: false,
         waited: Duration::ZERO,
-    };
-    let mut work = pin!(async {
+        own_writes: OwnWrites::default(),
+        own_writes_memory: None,
+    });
+    let mut work = Box::pin(async move {
         if let Err(error) = connection.run().await
             && let Some(reason) = disconnect_reason(error.kind())
         {
             connection.remote.log_disconnect(reason);
         }
-        connection.stream.close().await;
+        Box::pin(connection.stream.close()).await;
     });
-    poll_fn(|cx| {
+    poll_fn(move |cx| {
         account.grant();
         account.prepare(0, 1, None);
         let poll = work.as_mut().poll(cx);
         account.settle(0, false, cx.waker());
         poll
     })
-    .await;
 }
 
 /// `None` if the client has ended the connection, or its session has logged the reason.
@@ -120,19 +130,39 @@ fn disconnect_reason(cause: io::ErrorKind) -> Option<&'static str> {
 
 impl Connection {
     async fn run(&mut self) -> io::Result<()> {
+        loop {
+            self.stream.read_first().await?;
+            Box::pin(self.run_until_idle()).await?;
+            if let Login::Done(client) = &self.login {
+                client.shrink();
+            }
+        }
+    }
+
+    /// Answers requests until no part of one is left.
+    async fn run_until_idle(&mut self) -> io::Result<()> {
         let mut has_answered = false;
         loop {
             let mut commands = Vec::new();
             let mut styles = Vec::new();
             let other = self.take_requests(&mut commands, &mut styles);
             if commands.is_empty() && other.is_none() {
-                if std::mem::take(&mut has_answered) {
+                let awaited_bytes = self.parser.awaited_bytes();
+                let is_idle = awaited_bytes.is_none() && self.stream.input.is_empty();
+                if std::mem::take(&mut has_answered) || is_idle {
                     self.stream.release();
+                    // Look before the replies leave. Afterwards, the client's next request could
+                    // seem to have been waiting.
+                    if !self.stream.check_unread() {
+                        self.own_writes.on_caught_up();
+                        self.own_writes_memory = None;
+                    }
                     self.stream.flush().await?;
                 }
-                self.stream
-                    .read(self.parser.awaited_bytes().unwrap_or(self.stream.input.len()))
-                    .await?;
+                if is_idle {
+                    return Ok(());
+                }
+                self.stream.read_more(awaited_bytes).await?;
                 continue;
             }
             has_answered = true;
@@ -174,6 +204,7 @@ impl Connection {
     ) -> io::Result<()> {
         if let [command] = commands
             && !matches!(self.login, Login::Done(_))
+            && styles[0].echo().is_none()
             && let Some(reply) = self.log_in_with(command)
         {
             if !styles[0].hides_errors() {
@@ -250,18 +281,20 @@ impl Connection {
         results: &Results,
     ) -> io::Result<()> {
         for ((command, style), result) in commands.iter().zip(styles).zip(&results.all) {
+            if let Ok(outcome) = result {
+                self.note_write(command, outcome);
+            }
             match result {
                 _ if self.is_skipping => self.is_skipping = style.has_more(),
                 Ok(outcome) => {
-                    if let Some(value) = style.begin(command, outcome, &mut self.stream.output) {
+                    let value = style.begin(command, outcome, &mut self.stream.output);
+                    if let Some(value) = value {
                         self.stream.push(value).await?;
-                        line(&mut self.stream.output, "");
                     }
-                    style.end(&mut self.stream.output);
+                    style.end(value.is_some(), &mut self.stream.output);
                 }
-                Err(_) if style.hides_errors() => {}
                 Err(failure) => {
-                    reply::failure(failure, &mut self.stream.output);
+                    style.fail(failure, &mut self.stream.output);
                     self.is_skipping = style.has_more();
                 }
             }
@@ -274,37 +307,58 @@ impl Connection {
         }
     }
 
+    /// Remembers a write that has left a new value, for a flush that may follow it.
+    fn note_write(&mut self, command: &Command, outcome: &Outcome) {
+        let has_new_value = match command.verb() {
+            Verb::Get => outcome.is_created,
+            Verb::Delete => command.keeps_item || command.invalidates,
+            _ => true,
+        };
+        if !has_new_value || outcome.status() != Status::Done {
+            return;
+        }
+        let old_bytes = self.own_writes.bytes();
+        self.own_writes.push(fingerprint(&command.key, outcome.cas), Instant::now);
+        if self.own_writes.bytes() > old_bytes {
+            self.own_writes_memory = Some(self.account.hold(self.own_writes.bytes()));
+        }
+    }
+
     async fn answer(&mut self, request: Request) -> io::Result<()> {
         let mut out = Vec::new();
-        let result = match request {
-            Request::Item(..) | Request::Nothing => return Ok(()),
+        match request {
+            Request::Item(..) | Request::Nothing => {}
             Request::Close(last) => {
-                self.stream.push(last).await?;
+                self.stream.push(&last).await?;
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            Request::Quit => return Err(io::ErrorKind::ConnectionAborted.into()),
-            Request::Reply(text) => Ok(text),
-            Request::Version => {
-                out.extend_from_slice(b"VERSION ");
-                Ok(VERSION)
+            Request::Quit(last) => {
+                self.stream.push(&last).await?;
+                return Err(io::ErrorKind::ConnectionAborted.into());
             }
-            Request::Stats(topic) => {
-                async { self.client()?.stats(topic.as_deref(), &mut out).await }.await
+            Request::Reply(text) => line(&mut out, text),
+            Request::Encoded(response) => out = response,
+            Request::Version => line(&mut out, &format!("VERSION {VERSION}")),
+            Request::LogIn(credentials, echo) => self.log_in_by_sasl(credentials, echo, &mut out),
+            Request::Stats(topic, style) => {
+                match async { self.client()?.stats(topic.as_deref()).await }.await {
+                    Ok(statistics) => style.statistics(&statistics, &mut out),
+                    Err(failure) => style.fail(&failure, &mut out),
+                }
             }
-            Request::FlushAll { is_quiet } => {
-                if !is_quiet && self.stream.check_abandoned(self.waited).await {
+            Request::FlushAll { delay, style } => {
+                if !style.is_quiet && self.stream.check_abandoned(self.waited).await {
                     return Ok(());
                 }
-                let result = async { self.client()?.flush().await }.await;
-                if is_quiet {
-                    return Ok(());
+                let scope = Scope {
+                    arrived: self.own_writes.start_of_flush(self.stream.arrived),
+                    own_writes: self.own_writes.sorted(),
+                };
+                match async { self.client()?.flush(delay, scope).await }.await {
+                    Ok(()) => style.succeed(&mut out),
+                    Err(failure) => style.fail(&failure, &mut out),
                 }
-                result.map(|()| "OK")
             }
-        };
-        match result {
-            Ok(text) => line(&mut out, text),
-            Err(failure) => reply::failure(&failure, &mut out),
         }
         self.stream.push(&out).await
     }
@@ -327,12 +381,45 @@ impl Connection {
         if command.verb() != Verb::Set || !token.starts_with(TOKEN_PREFIX) {
             return None;
         }
-        self.login = Login::Failed;
-        Some(match self.log_in(Bearer::Text(token), Some(user.as_bytes())) {
+        let result = self.log_in_as(user, token);
+        // A cluster without users ignores a text that only begins like a token. That is the
+        // client's data, which must not be answered with `STORED` and then dropped.
+        if let Login::Done(client) = &self.login
+            && client.principal.is_anonymous()
+        {
+            return None;
+        }
+        Some(match result {
             Ok(()) => "STORED",
             Err(Failure::Unavailable(_)) => "SERVER_ERROR the node is not ready",
             Err(_) => "CLIENT_ERROR authentication failure",
         })
+    }
+
+    fn log_in_by_sasl(&mut self, credentials: Option<Credentials>, echo: Echo, out: &mut Vec<u8>) {
+        let Some(Credentials { user, token }) = credentials else {
+            self.login = Login::Failed;
+            return Response::error(Code::AuthenticationError).write(echo, out);
+        };
+        match self.log_in_as(&user, &token) {
+            Ok(()) => Response { value: b"Authenticated", ..Response::default() }.write(echo, out),
+            Err(failure) => {
+                let form = Form::Binary { echo, has_key: false };
+                Style { form, is_quiet: false }.fail(&failure, out);
+            }
+        }
+    }
+
+    /// A connection whose login fails loses the rights that it had.
+    fn log_in_as(&mut self, user: &str, token: &str) -> Result<(), Failure> {
+        self.login = Login::Failed;
+        let result = self.log_in(Bearer::Text(token), Some(user.as_bytes()));
+        let counters = &self.port.counters[self.shard];
+        counters.logins.fetch_add(1, Ordering::Relaxed);
+        if result.is_err() {
+            counters.failed_logins.fetch_add(1, Ordering::Relaxed);
+        }
+        result
     }
 
     fn log_in(&mut self, token: Bearer<'_>, user: Option<&[u8]>) -> Result<(), Failure> {
@@ -346,6 +433,6 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.port.counters[self.shard].closed.fetch_add(1, Ordering::Relaxed);
+        self.port.counters[self.shard].open.fetch_sub(1, Ordering::Relaxed);
     }
 }

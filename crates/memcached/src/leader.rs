@@ -1,12 +1,14 @@
 //! Runs calls on a journal's leader.
 
 mod evaluate;
+mod flush;
 mod item;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::CacheSettings;
 use kvorum_frontend::ShardAccess;
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{Interpreter, Procedure, ProcedureInput};
@@ -14,22 +16,46 @@ use kvorum_record::{Record, StoredKey};
 use prost::Message;
 
 use crate::command::{Answers, Call, Output, Pipeline};
+use crate::flush::Step;
 use evaluate::{Evaluator, Stop};
+use flush::FlushProcedure;
 use item::Items;
 
 /// What one call may load, and what it may write.
 const LIMIT_BYTES: usize = 8 << 20;
 
 /// Items are Redis strings, so that interpreter answers for their pages and their expiry.
-pub(crate) struct MemcachedInterpreter(pub(crate) AssertUnwindSafe<Arc<dyn ShardAccess>>);
+pub(crate) struct MemcachedInterpreter {
+    pub(crate) shard: AssertUnwindSafe<Arc<dyn ShardAccess>>,
+    pub(crate) work: Work,
+}
+
+/// What an interpreter runs. Each kind is registered under an id of its own.
+#[derive(Clone, Copy)]
+pub(crate) enum Work {
+    Commands,
+    WholeReads,
+    /// With the id of this process.
+    Flushes(u64),
+}
 
 impl Interpreter for MemcachedInterpreter {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
-        Some((Box::new(Call::decode(input.clone()).ok()?), Vec::new()))
+        let procedure: Box<dyn Procedure> = match self.work {
+            Work::Commands | Work::WholeReads => Box::new(Call::decode(input.clone()).ok()?),
+            Work::Flushes(process) => {
+                let step = Step::decode(input.clone()).ok()?;
+                Box::new(FlushProcedure { step, process, listing: None })
+            }
+        };
+        Some((procedure, Vec::new()))
     }
 
     fn limit_bytes(&self) -> usize {
-        LIMIT_BYTES
+        match self.work {
+            Work::Commands | Work::Flushes(_) => LIMIT_BYTES,
+            Work::WholeReads => LIMIT_BYTES + CacheSettings::MAX_VALUE_BYTES as usize,
+        }
     }
 
     fn expired(&self, _: &str, _: u32, _: &[u8]) -> Vec<Bytes> {
@@ -45,7 +71,7 @@ impl Interpreter for MemcachedInterpreter {
     }
 
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
-        self.0.try_load(key)
+        self.shard.try_load(key)
     }
 }
 
@@ -65,7 +91,7 @@ impl Procedure for Call {
             return Ok(Output { pipelines }.encode_to_vec().into());
         }
         let count = if self.crosses_journals { self.lock_prefix(rows)? } else { usize::MAX };
-        let mut evaluator = Evaluator::new(Items { rows, input }, self.may_write);
+        let mut evaluator = Evaluator::new(Items { rows, input }, self);
         let all =
             self.pipelines.iter().map(|pipeline| run_pipeline(pipeline, count, &mut evaluator));
         match all.collect() {

@@ -14,7 +14,10 @@ mod combiner;
 mod stats;
 
 // These do no I/O.
+mod arrival;
+mod binary;
 mod command;
+mod flush;
 mod leader;
 mod parser;
 mod reply;

@@ -1,5 +1,7 @@
-//! Divides a connection's input into requests: a line each, and a value after some of them.
+//! Divides a connection's input into requests. In the text protocol, each is a line, with a value
+//! after some of them. In the binary protocol, each is a packet.
 
+mod binary;
 mod meta;
 #[cfg(test)]
 mod tests;
@@ -9,17 +11,13 @@ use std::str::FromStr;
 
 use bytes::{Buf, Bytes, BytesMut};
 
+use crate::binary::{Code, Echo, HEADER_BYTES, REQUEST_MAGIC, Response};
 use crate::command::{Command, Verb};
 use crate::reply::{Form, Style};
+pub(crate) use binary::Credentials;
+use binary::Parsed;
 
 const MAX_KEY_BYTES: usize = 250;
-/// Enough for a `get` of some ten thousand keys.
-const MAX_LINE_BYTES: usize = 2 << 20;
-/// The first byte of a request in the binary protocol.
-const BINARY_MAGIC: u8 = 0x80;
-/// A binary response with the status "not supported", and a text of 33 bytes.
-const BINARY_REFUSAL: &[u8] = b"\x81\0\0\0\0\0\0\x83\0\0\0\x21\0\0\0\0\0\0\0\0\0\0\0\0\
-    use the text or the meta protocol";
 
 const UNKNOWN: &str = "ERROR";
 const BAD_FORMAT: &str = "CLIENT_ERROR bad command line format";
@@ -30,16 +28,23 @@ pub(crate) enum Request {
     Item(Box<Command>, Style),
     /// It needs only this reply.
     Reply(&'static str),
+    /// It needs only this response of the binary protocol.
+    Encoded(Vec<u8>),
     /// It needs nothing.
     Nothing,
     FlushAll {
-        is_quiet: bool,
+        /// In seconds, like an expiry.
+        delay: i64,
+        style: Style,
     },
-    Stats(Option<Bytes>),
+    Stats(Option<Bytes>, Style),
     Version,
-    /// The connection ends after these bytes.
-    Close(&'static [u8]),
-    Quit,
+    /// A SASL login. It has no credentials if it is malformed, or uses another mechanism.
+    LogIn(Option<Credentials>, Echo),
+    /// The client has violated the protocol, and the connection ends after these bytes.
+    Close(Vec<u8>),
+    /// The client asks for the same.
+    Quit(Vec<u8>),
 }
 
 /// What a line says.
@@ -59,6 +64,10 @@ struct Keys {
 
 #[derive(Default)]
 pub struct Parser {
+    /// The connection's first byte decides this, as in memcached.
+    is_binary: Option<bool>,
+    /// The size of the packet that has begun, or of its header.
+    packet_bytes: Option<usize>,
     /// The line whose keys or value come next.
     open: Option<Line>,
     /// How much of the input is known to have no line break.
@@ -77,9 +86,16 @@ impl Parser {
         let dropped = self.skipped.min(input.len());
         input.advance(dropped);
         self.skipped -= dropped;
+        if self.is_binary.is_none() {
+            self.is_binary = Some(*input.first()? == REQUEST_MAGIC);
+        }
+        if self.is_binary == Some(true) {
+            return self.next_packet(input, max_value_bytes);
+        }
+        // A `get` can have any number of keys, so a line may be as long as a value.
         let line = match self.open.take() {
             Some(line) => line,
-            None => self.next_line(input, max_value_bytes.min(MAX_LINE_BYTES))?,
+            None => self.next_line(input, max_value_bytes)?,
         };
         Some(match line {
             Line::Whole(request) => request,
@@ -119,7 +135,7 @@ impl Parser {
     pub(crate) fn awaited_bytes(&self) -> Option<usize> {
         match self.open {
             Some(Line::WithValue(_, length)) => Some(length + 2),
-            _ => None,
+            _ => self.packet_bytes,
         }
     }
 
@@ -131,14 +147,30 @@ impl Parser {
         assert_eq!(parse_all(input, usize::MAX), parse_all(input, piece_bytes.max(1)));
     }
 
-    fn next_line(&mut self, input: &mut BytesMut, max_bytes: usize) -> Option<Line> {
-        if *input.first()? == BINARY_MAGIC {
-            return Some(Line::Whole(Request::Close(BINARY_REFUSAL)));
+    fn next_packet(&mut self, input: &mut BytesMut, max_value_bytes: usize) -> Option<Request> {
+        self.packet_bytes = None;
+        if input.is_empty() {
+            return None;
         }
+        match binary::parse(input, max_value_bytes) {
+            Parsed::Incomplete(bytes) => {
+                self.packet_bytes = Some(bytes);
+                None
+            }
+            Parsed::Whole(request) => Some(request),
+            Parsed::Refused(request, bytes) => {
+                self.skipped = bytes;
+                Some(request)
+            }
+        }
+    }
+
+    fn next_line(&mut self, input: &mut BytesMut, max_bytes: usize) -> Option<Line> {
         let found = input[self.searched..].iter().position(|byte| *byte == b'\n');
         self.searched = found.map_or(input.len(), |offset| self.searched + offset);
         if self.searched > max_bytes {
-            return Some(Line::Whole(Request::Close(b"CLIENT_ERROR the line is too long\r\n")));
+            let error = b"CLIENT_ERROR the line is too long\r\n";
+            return Some(Line::Whole(Request::Close(error.to_vec())));
         }
         found?;
         let mut line = input.split_to(std::mem::take(&mut self.searched)).freeze();
@@ -197,25 +229,29 @@ fn reply(line: &'static str, is_quiet: bool) -> Request {
 fn too_large(command: Command, style: &Style) -> Request {
     let is_quiet = style.hides_errors();
     if command.verb() != Verb::Set || command.expected_cas.is_some() {
-        return reply(TOO_LARGE, is_quiet);
+        return match style.echo() {
+            Some(echo) => Request::Encoded(Response::error(Code::TooLarge).to_vec(echo)),
+            None => reply(TOO_LARGE, is_quiet),
+        };
     }
     let delete = Command::new(Verb::Delete, command.key);
-    Request::Item(Box::new(delete), Style { form: Form::TooLarge, is_quiet })
+    Request::Item(Box::new(delete), Style { form: Form::TooLarge(style.echo()), is_quiet })
 }
 
 fn parse_all(bytes: &[u8], piece_bytes: usize) -> Vec<Request> {
     const MAX_VALUE_BYTES: usize = 400;
+    const MAX_REQUEST_BYTES: usize = HEADER_BYTES + 20 + MAX_KEY_BYTES + MAX_VALUE_BYTES;
     let mut parser = Parser::default();
     let mut input = BytesMut::new();
     let mut requests = Vec::new();
     for piece in bytes.chunks(piece_bytes) {
         input.extend_from_slice(piece);
         while let Some(request) = parser.next(&mut input, MAX_VALUE_BYTES) {
-            if let Request::Close(_) | Request::Quit = requests.push_mut(request) {
+            if let Request::Close(_) | Request::Quit(_) = requests.push_mut(request) {
                 return requests;
             }
         }
-        assert!(input.len() <= MAX_VALUE_BYTES + 2, "an incomplete request is bounded");
+        assert!(input.len() <= MAX_REQUEST_BYTES, "an incomplete request is bounded");
     }
     requests
 }

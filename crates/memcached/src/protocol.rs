@@ -11,12 +11,12 @@ use kvorum_frontend::{
 use kvorum_node::ShardConfig;
 
 use crate::client::Port;
-use crate::command::INTERPRETER;
+use crate::command::{INTERPRETER, WHOLE_READ_INTERPRETER};
 use crate::connection;
-use crate::leader::MemcachedInterpreter;
-use crate::stats::MAX_CONNECTIONS;
+use crate::flush::FLUSH_INTERPRETER;
+use crate::leader::{MemcachedInterpreter, Work};
+use crate::stats::{MAX_CONNECTIONS, PORT_NAME};
 
-const NAME: &str = "memcached";
 pub const LISTEN_KEY: &str = "memcached-listen";
 pub const DEFAULT_KEYSPACE: &str = "memcached";
 
@@ -34,12 +34,13 @@ impl Memcached {
 
 impl Protocol for Memcached {
     fn ports(&self) -> PortSettings {
-        let listen = |address| Listen { name: NAME, flag: LISTEN_KEY, address, advertised: None };
+        let listen =
+            |address| Listen { name: PORT_NAME, flag: LISTEN_KEY, address, advertised: None };
         PortSettings {
             listens: self.listen.into_iter().map(listen).collect(),
             max_connections: MAX_CONNECTIONS,
             rejection: b"ERROR Too many open connections\r\n",
-            ..PortSettings::new(NAME)
+            ..PortSettings::new(PORT_NAME)
         }
     }
 
@@ -64,7 +65,13 @@ impl Service for MemcachedService {
     }
 
     fn equip(&self, options: &mut ShardConfig, shard: Arc<dyn ShardAccess>) {
-        let interpreter = MemcachedInterpreter(AssertUnwindSafe(shard));
-        options.interpreters.insert(INTERPRETER, Arc::new(interpreter));
+        for (id, work) in [
+            (INTERPRETER, Work::Commands),
+            (WHOLE_READ_INTERPRETER, Work::WholeReads),
+            (FLUSH_INTERPRETER, Work::Flushes(self.0.process)),
+        ] {
+            let shard = AssertUnwindSafe(Arc::clone(&shard));
+            options.interpreters.insert(id, Arc::new(MemcachedInterpreter { shard, work }));
+        }
     }
 }

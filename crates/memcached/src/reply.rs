@@ -1,20 +1,26 @@
 //! Words the outcome of a command in the way that its request has asked for.
 
+mod binary;
+
 use std::io::Write;
 
 use bytes::Bytes;
 use kvorum_frontend::Failure;
 
+use crate::binary::{Code, Echo, Response};
 use crate::command::{Command, Outcome, Status, Verb};
 use crate::parser::TOO_LARGE;
+use crate::stats::Statistics;
+use binary::Binary;
 
 /// Clients have small buffers for an error.
 const MAX_ERROR_CHARACTERS: usize = 400;
+const PAGES_LOST: &str = "the cache was flushed or stalled meanwhile";
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct Style {
     pub(crate) form: Form,
-    /// `noreply`, or the meta flag `q`.
+    /// `noreply`, the meta flag `q`, or a quiet opcode.
     pub(crate) is_quiet: bool,
 }
 
@@ -28,8 +34,9 @@ pub(crate) enum Form {
     /// This word, if the command is done.
     Word(&'static str),
     Number,
-    /// The command only cleans up after a value that was refused.
-    TooLarge,
+    /// The command only cleans up after a value that was refused. It has an echo in the
+    /// binary protocol.
+    TooLarge(Option<Echo>),
     /// With the key as the client has spelt it.
     Meta {
         key: Bytes,
@@ -38,12 +45,26 @@ pub(crate) enum Form {
     Debug {
         key: Bytes,
     },
+    Binary {
+        echo: Echo,
+        /// Whether the response repeats the key.
+        has_key: bool,
+    },
 }
 
 impl Style {
     /// After `noreply`, a client would take an error for the reply to its next command.
     pub(crate) fn hides_errors(&self) -> bool {
-        self.is_quiet && !matches!(self.form, Form::Meta { .. })
+        self.is_quiet && !matches!(self.form, Form::Meta { .. }) && self.echo().is_none()
+    }
+
+    /// `None` in the text protocol.
+    pub(crate) fn echo(&self) -> Option<Echo> {
+        match self.form {
+            Form::Binary { echo, .. } => Some(echo),
+            Form::TooLarge(echo) => echo,
+            _ => None,
+        }
     }
 
     /// Whether more keys of the same `get` follow.
@@ -51,8 +72,8 @@ impl Style {
         matches!(self.form, Form::Value { is_last: false, .. })
     }
 
-    /// Writes the reply up to its value. Returns the value, which the caller writes with a line
-    /// break before it calls [`end`](Self::end).
+    /// Writes the reply up to its value. Returns the value, which the caller writes before it
+    /// calls [`end`](Self::end).
     pub(crate) fn begin<'a>(
         &self,
         command: &Command,
@@ -61,6 +82,10 @@ impl Style {
     ) -> Option<&'a Bytes> {
         match (&self.form, outcome.status()) {
             _ if self.hides_errors() => {}
+            (&Form::Binary { echo, has_key }, _) => {
+                return Binary { command, outcome, echo, has_key }.begin(self.is_quiet, out);
+            }
+            (Form::TooLarge(Some(echo)), _) => Response::error(Code::TooLarge).write(*echo, out),
             (Form::Value { has_cas, .. }, Status::Done) => {
                 out.extend_from_slice(b"VALUE ");
                 out.extend_from_slice(&command.key);
@@ -72,10 +97,8 @@ impl Style {
                 return Some(&outcome.value);
             }
             (Form::Value { .. }, _) => {}
-            (Form::TooLarge, _) | (_, Status::TooLarge) => line(out, TOO_LARGE),
-            (_, Status::Lost) => {
-                line(out, "SERVER_ERROR the cache was flushed or stalled meanwhile");
-            }
+            (Form::TooLarge(None), _) | (_, Status::TooLarge) => line(out, TOO_LARGE),
+            (_, Status::Lost) => line(out, &format!("SERVER_ERROR {PAGES_LOST}")),
             (_, Status::NotANumber) => {
                 line(out, "CLIENT_ERROR cannot increment or decrement non-numeric value");
             }
@@ -93,9 +116,58 @@ impl Style {
         None
     }
 
-    pub(crate) fn end(&self, out: &mut Vec<u8>) {
+    pub(crate) fn end(&self, has_value: bool, out: &mut Vec<u8>) {
+        if has_value && self.echo().is_none() {
+            line(out, "");
+        }
         if matches!(self.form, Form::Value { is_last: true, .. }) {
             line(out, "END");
+        }
+    }
+
+    /// Writes the reply to a request that concerns no item, and has no result.
+    pub(crate) fn succeed(&self, out: &mut Vec<u8>) {
+        match self.echo() {
+            _ if self.is_quiet => {}
+            Some(echo) => Response::default().write(echo, out),
+            None => line(out, "OK"),
+        }
+    }
+
+    pub(crate) fn fail(&self, failure: &Failure, out: &mut Vec<u8>) {
+        let class = match failure {
+            Failure::Unauthenticated(_) | Failure::PermissionDenied(_) => "CLIENT_ERROR",
+            _ => "SERVER_ERROR",
+        };
+        match self.echo() {
+            Some(echo) => binary::failure(failure, echo, out),
+            None if self.hides_errors() => {}
+            None => line(out, &format!("{class} {}", explain(failure))),
+        }
+    }
+
+    pub(crate) fn statistics(&self, statistics: &Statistics, out: &mut Vec<u8>) {
+        match (statistics, self.echo()) {
+            (Statistics::Fields(fields), None) => {
+                for (name, value) in fields {
+                    line(out, &format!("STAT {name} {value}"));
+                }
+                line(out, "END");
+            }
+            (Statistics::Fields(fields), Some(echo)) => {
+                for (name, value) in fields {
+                    let key = name.as_bytes();
+                    let value = value.as_bytes();
+                    Response { key, value, ..Response::default() }.write(echo, out);
+                }
+                Response::default().write(echo, out);
+            }
+            (Statistics::Reset, None) => line(out, "RESET"),
+            (Statistics::Reset, Some(echo)) => Response::default().write(echo, out),
+            (Statistics::UnknownTopic, None) => line(out, "ERROR"),
+            (Statistics::UnknownTopic, Some(echo)) => {
+                Response::error(Code::NotFound).write(echo, out);
+            }
         }
     }
 }
@@ -115,7 +187,10 @@ impl<'a> Meta<'a, '_> {
         let has_value =
             command.wants_value && (is_get || is_arithmetic) && outcome.status() == Status::Done;
         match outcome.status() {
-            Status::Done if is_quiet && !is_get => return None,
+            // A client cannot know the number in an item that its command has created.
+            Status::Done if is_quiet && !is_get && !(has_value && outcome.is_created) => {
+                return None;
+            }
             Status::NotFound if is_quiet && is_get => return None,
             Status::Done if has_value => put(out, format_args!("VA {}", outcome.length)),
             Status::Done => out.extend_from_slice(b"HD"),
@@ -181,20 +256,20 @@ fn debug(key: &[u8], outcome: &Outcome, out: &mut Vec<u8>) {
     line(out, &format!(" exp={ttl} la={idle_seconds} cas={cas} fetch={fetch} cls=1 size={length}"));
 }
 
-pub(crate) fn failure(failure: &Failure, out: &mut Vec<u8>) {
+/// The text of an error, on one short line.
+pub(crate) fn explain(failure: &Failure) -> String {
     let (start, why) = match failure {
-        Failure::Unauthenticated(why) => ("CLIENT_ERROR unauthenticated: ", why),
-        Failure::PermissionDenied(why) => ("CLIENT_ERROR ", why),
+        Failure::Unauthenticated(why) => ("unauthenticated: ", why),
         // Clients recognise a full cache by these words.
-        Failure::Full(why) => ("SERVER_ERROR out of memory storing object: ", why),
-        Failure::Indeterminate(why) => ("SERVER_ERROR the command may or may not have run: ", why),
-        Failure::Unavailable(why) | Failure::RateLimited { why, .. } | Failure::Invalid(why) => {
-            ("SERVER_ERROR ", why)
-        }
+        Failure::Full(why) => ("out of memory storing object: ", why),
+        Failure::Indeterminate(why) => ("the command may or may not have run: ", why),
+        Failure::PermissionDenied(why)
+        | Failure::Unavailable(why)
+        | Failure::RateLimited { why, .. }
+        | Failure::Invalid(why) => ("", why),
     };
-    let why: String =
-        why.chars().filter(|letter| !letter.is_control()).take(MAX_ERROR_CHARACTERS).collect();
-    line(out, &format!("{start}{why}"));
+    let why = why.chars().filter(|letter| !letter.is_control()).take(MAX_ERROR_CHARACTERS);
+    start.chars().chain(why).collect()
 }
 
 pub(crate) fn line(out: &mut Vec<u8>, text: &str) {

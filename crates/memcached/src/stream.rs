@@ -4,17 +4,20 @@ use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
-use std::task::{Poll, ready};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use kvorum_frontend::arrival::{Backlog, CATCH_UP_TICK, StallGuard, Verdict};
+use kvorum_frontend::arrival::{Backlog, CATCH_UP_TICK, STALL, StallGuard, Verdict};
 use kvorum_frontend::memory::{Account, Cost, Reservation, STUCK_TIMEOUT};
 use kvorum_frontend::socket::Socket;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 
-use crate::client::acquire;
+use crate::arrival::ArrivalBound;
+use crate::client::{Port, acquire};
 
 /// The size of one read, and the replies that are collected for one write.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -22,8 +25,13 @@ const CHUNK_BYTES: usize = 16 << 10;
 const CATCH_UP_BYTES: usize = 1 << 20;
 
 pub(crate) struct Stream {
+    port: Arc<Port>,
+    shard: usize,
     socket: Socket,
     guard: StallGuard,
+    unread: ArrivalBound,
+    /// The earliest time at which the complete requests in `input` have arrived.
+    pub(crate) arrived: Instant,
     account: Account,
     pub(crate) input: BytesMut,
     /// For the input, and for the commands that share its memory.
@@ -36,10 +44,21 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    pub(crate) fn new(socket: Socket, backlog: Backlog, account: Account) -> Self {
+    pub(crate) fn new(
+        port: Arc<Port>,
+        shard: usize,
+        socket: Socket,
+        backlog: Backlog,
+        account: Account,
+    ) -> Self {
+        let arrived = backlog.delayed_since().unwrap_or_else(Instant::now);
         Self {
+            port,
+            shard,
             socket,
             guard: StallGuard::new(backlog),
+            unread: ArrivalBound::new(arrived),
+            arrived,
             account,
             input: BytesMut::new(),
             memory: None,
@@ -61,11 +80,29 @@ impl Stream {
         self.account.on_replies(0);
     }
 
-    /// Reads more of a request that has at least this size. Fails at the end of the input.
-    pub(crate) async fn read(&mut self, request_bytes: usize) -> io::Result<()> {
+    /// Notes whether input has arrived while the connection was busy, and returns that.
+    pub(crate) fn check_unread(&mut self) -> bool {
+        self.unread.on_check(Instant::now(), self.socket.has_unread_bytes());
+        self.unread.is_behind()
+    }
+
+    /// Waits for the start of a request. Fails at the end of the input.
+    pub(crate) async fn read_first(&mut self) -> io::Result<()> {
         if self.is_at_end {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        self.check_unread_after_delay();
+        self.arrived = self.read_chunk(CHUNK_BYTES).await;
+        Ok(())
+    }
+
+    /// Reads more of a request, whose size may be known. Fails at the end of the input.
+    pub(crate) async fn read_more(&mut self, awaited_bytes: Option<usize>) -> io::Result<()> {
+        if self.is_at_end {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        // The buffer for a long line doubles, and is paid for before it does.
+        let request_bytes = awaited_bytes.unwrap_or((self.input.len() + 1).next_power_of_two());
         let held = self.memory.as_ref().map_or(0, Reservation::bytes);
         if request_bytes > held {
             let permit = acquire(&self.account, Cost::Known(request_bytes - held)).await;
@@ -73,17 +110,25 @@ impl Stream {
             self.memory.get_or_insert_with(|| self.account.hold(0)).add(permit.bytes);
             self.input.reserve(request_bytes.saturating_sub(self.input.len()));
         }
-        if request_bytes == 0 {
-            self.read_chunk(CHUNK_BYTES).await;
-            return Ok(());
-        }
+        self.check_unread_after_delay();
         // Reading beyond a large value would move all of it into a larger buffer.
         let missing = request_bytes.saturating_sub(self.input.len());
         let most = if request_bytes > CHUNK_BYTES && missing > 0 { missing } else { CHUNK_BYTES };
-        while timeout(STUCK_TIMEOUT, self.read_chunk(most)).await.is_err() {
+        loop {
+            if let Ok(arrived) = timeout(STUCK_TIMEOUT, self.read_chunk(most)).await {
+                self.arrived = arrived;
+                return Ok(());
+            }
             self.yield_if_contended()?;
         }
-        Ok(())
+    }
+
+    /// Input may also have arrived while the connection was waiting for memory, or for its client
+    /// to read.
+    fn check_unread_after_delay(&mut self) {
+        if self.unread.earliest().elapsed() >= STALL {
+            self.check_unread();
+        }
     }
 
     /// Whether commands that expect a reply must not start, because their client has given up and
@@ -142,7 +187,11 @@ impl Stream {
     async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() && !self.has_lost_reader {
             match timeout(STUCK_TIMEOUT, self.socket.write(bytes)).await {
-                Ok(Ok(count @ 1..)) => bytes = &bytes[count..],
+                Ok(Ok(count @ 1..)) => {
+                    let counters = &self.port.counters[self.shard];
+                    counters.bytes_written.fetch_add(count as u64, Ordering::Relaxed);
+                    bytes = &bytes[count..];
+                }
                 Ok(_) => self.has_lost_reader = true,
                 Err(_) => self.yield_if_contended()?,
             }
@@ -161,17 +210,32 @@ impl Stream {
         Ok(())
     }
 
-    async fn read_chunk(&mut self, most: usize) {
+    /// Returns the earliest time at which the bytes have arrived.
+    async fn read_chunk(&mut self, most: usize) -> Instant {
         poll_fn(|cx| {
             let mut chunk = [MaybeUninit::uninit(); CHUNK_BYTES];
             let mut chunk = ReadBuf::uninit(&mut chunk[..most.min(CHUNK_BYTES)]);
             let poll = Pin::new(&mut self.socket).poll_read(cx, &mut chunk);
-            self.is_at_end |= poll.is_ready() && chunk.filled().is_empty();
-            self.guard.record_read(chunk.filled().len(), &self.socket, self.is_at_end);
-            let _ = ready!(poll);
-            self.input.extend_from_slice(chunk.filled());
-            Poll::Ready(())
+            let bytes = chunk.filled().len();
+            self.is_at_end |= poll.is_ready() && bytes == 0;
+            self.guard.record_read(bytes, &self.socket, self.is_at_end);
+            let was_behind = self.unread.is_behind();
+            let mut arrived = Poll::Pending;
+            if poll.is_ready() {
+                let now = Instant::now();
+                let stalled_since = self.guard.delayed_since();
+                arrived = Poll::Ready(self.unread.on_read(now, stalled_since, bytes));
+                self.input.extend_from_slice(chunk.filled());
+                self.port.counters[self.shard]
+                    .bytes_read
+                    .fetch_add(bytes as u64, Ordering::Relaxed);
+            }
+            // A busy connection must notice when it has caught up, or all its input would look old.
+            if was_behind {
+                self.check_unread();
+            }
+            arrived
         })
-        .await;
+        .await
     }
 }

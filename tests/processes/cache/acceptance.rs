@@ -1,5 +1,7 @@
 //! A cache that is far larger than memory, and stock clients through the loss of each node.
 
+mod binary;
+mod memcached_memory;
 mod soak;
 
 use std::process::Command;

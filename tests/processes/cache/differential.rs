@@ -4,11 +4,13 @@
 use std::net::TcpStream;
 use std::process::Command;
 
+use super::packet::{Binary, GET, Packet};
 use super::{Text, start};
 use crate::harness::{Process, assert_success, finish, free_port, missing, wait_for};
 use crate::redis::harness::random;
 
 const ROUNDS_PER_SEED: u64 = 200;
+const BINARY_ROUNDS_PER_SEED: u64 = 60;
 
 /// A word with `?` is left out half of the time. `$cas` is the key's cas value on that server.
 const COMMANDS: &[&str] = &[
@@ -106,6 +108,75 @@ fn exchange(server: &mut Text, key: &str, command: &str) -> (Vec<String>, bool) 
     (mask(&format!("{reply}|{after}")), cas(&after) != before)
 }
 
+/// A packet for any command on items, or with an unknown opcode. The cas value 2 stands for the
+/// key's own.
+fn draw_packet(seed: u64, round: u64, key: &str) -> Packet {
+    let number =
+        |name: &str, choices: &[u64]| choices[random((seed, round, name)) as usize % choices.len()];
+    let opcodes = Vec::from_iter(
+        [0x00..=0x06, 0x09..=0x09, 0x0c..=0x0f, 0x11..=0x16, 0x19..=0x1e, 0x23..=0x24]
+            .into_iter()
+            .flatten(),
+    );
+    let mut packet = Packet::new(number("opcode", &opcodes) as u8, key, "");
+    packet.opaque = random((seed, round)) as u32;
+    packet.cas = number("cas", &[0, 0, 0, 1, 2]);
+    let expiry = (number("expiry", &[0, 0, 1500, 2_592_001]) as u32).to_be_bytes();
+    let value = pick(",0,5,99,18446744073709551615,text,-3", (seed, round, "value"));
+    match packet.opcode {
+        0x01..=0x03 | 0x11..=0x13 => {
+            let flags = number("flags", &[0, 1, u32::MAX.into()]) as u32;
+            packet.extras = [flags.to_be_bytes(), expiry].concat();
+            packet.value = value.into();
+        }
+        0x05 | 0x06 | 0x15 | 0x16 => {
+            let delta = number("delta", &[0, 1, 90, u64::MAX]).to_be_bytes();
+            let expiry = if number("creates", &[0, 1]) == 0 { [0xff; 4] } else { expiry };
+            packet.extras = [&delta[..], &7_u64.to_be_bytes(), &expiry].concat();
+        }
+        0x0e | 0x0f | 0x19 | 0x1a => packet.value = value.into(),
+        0x1c..=0x1e | 0x23 | 0x24 => packet.extras = expiry.into(),
+        // After an unknown opcode, memcached skips the key twice.
+        0x1b => packet.key.clear(),
+        _ => {}
+    }
+    packet
+}
+
+/// The responses to a packet and to a read after it. Their cas values are 0 for none, 1 for that of
+/// the key before, and 2 for a new one.
+fn exchange_packet(server: &mut Binary, key: &str, packet: &Packet) -> Vec<Packet> {
+    let get = Packet::new(GET, key, "");
+    let before = server.run(&get)[0].cas;
+    let cas = if packet.cas == 2 { before } else { packet.cas };
+    let mut responses = server.run(&Packet { cas, ..packet.clone() });
+    let mut item = server.run(&get).remove(0);
+    if item.status == 0 && matches!(packet.opcode, 0x05 | 0x06 | 0x15 | 0x16) {
+        // memcached pads a number that has become shorter.
+        item.value = item.value.trim_ascii_end().to_vec();
+        let extras = [&item.extras[..], &[0; 4]].concat();
+        server.run(&Packet { opcode: 0x03, extras, value: item.value.clone(), ..get });
+    }
+    responses.push(item);
+    for response in responses.iter_mut().filter(|response| response.cas != 0) {
+        response.cas = if response.cas == before { 1 } else { 2 };
+    }
+    responses
+}
+
+/// Returns the first difference for a seed.
+fn compare_packets(servers: &mut [Binary; 2], seed: u64) -> Option<String> {
+    let key = format!("binary{seed}");
+    for round in 0..BINARY_ROUNDS_PER_SEED {
+        let packet = draw_packet(seed, round, &key);
+        let [ours, real] = servers.each_mut().map(|server| exchange_packet(server, &key, &packet));
+        if ours != real {
+            return Some(format!("{packet:?}\n  Kvorum:    {ours:?}\n  memcached: {real:?}"));
+        }
+    }
+    None
+}
+
 fn require(program: &str) {
     if Command::new(program).arg("--version").output().is_err() {
         missing(program);
@@ -123,11 +194,13 @@ fn random_commands_get_the_replies_of_memcached() {
     wait_for("memcached listens", || TcpStream::connect(&address).ok());
     let cluster = start(1, &[]);
     let mut servers = [cluster.node("n1").memcached(), &address].map(Text::connect);
+    let mut binary_servers = [cluster.node("n1").memcached(), &address].map(Binary::connect);
     // It takes memcached's cas value 1, which stands for an old one.
     servers[1].run("set first 0 0 0|");
 
     let mut differences = Vec::new();
     for seed in 0..std::env::var("MEMCACHED_SEEDS").map_or(10, |count| count.parse().unwrap()) {
+        differences.extend(compare_packets(&mut binary_servers, seed));
         let mut sent = Vec::new();
         for round in 0..ROUNDS_PER_SEED {
             let key = format!("{}{seed}", pick("a,b", (seed, round, "key")));
@@ -147,12 +220,14 @@ fn random_commands_get_the_replies_of_memcached() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn memcapable_passes() {
+fn memcapable_passes_in_both_protocols() {
     require("memccapable");
     let cluster = start(1, &[]);
     let (host, port) = cluster.node("n1").memcached().split_once(':').unwrap();
     let mut command = Command::new("memccapable");
-    command.args(["-a", "-t", "40", "-h", host, "-p", port]);
+    command.args(["-t", "40", "-h", host, "-p", port]);
     let output = finish(command);
-    assert_success(&output, String::from_utf8_lossy(&output.stdout));
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert_success(&output, &report);
+    assert!(report.contains("ascii set") && report.contains("binary set"), "{report}");
 }

@@ -1,11 +1,13 @@
 //! What the memcached port has beyond the replies that `differential` compares.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
+#[cfg(feature = "slow")]
+use super::packet::{Binary, FLUSH, GET, LIST_MECHANISMS, LOG_IN, Packet, SET, STAT};
 use super::{SHARED, Text, connect, start};
 use crate::harness::{Secrets, wait_for};
 use crate::redis::harness::{Value, words};
@@ -39,18 +41,46 @@ fn a_cas_value_holds_on_every_node_and_outlasts_a_touch() {
     assert_eq!(one.run(&swap), "EXISTS");
 }
 
+#[cfg(feature = "slow")]
 #[test]
-fn a_binary_client_is_told_to_use_the_text_protocol() {
+#[ignore = "cargo xtask ci runs it"]
+fn a_binary_client_shares_the_items_and_statistics() {
     let cluster = SHARED.get();
-    let Text(mut stream) = Text::connect(cluster.node("n1").memcached());
-    let mut request = [0; 24];
-    request[0] = 0x80;
-    stream.get_mut().write_all(&request).unwrap();
-    let mut reply = Vec::new();
-    stream.read_to_end(&mut reply).unwrap();
-    assert_eq!(reply[0], 0x81);
-    assert_eq!(usize::from(reply[11]), reply.len() - 24);
-    assert!(String::from_utf8_lossy(&reply).contains("text"));
+    let mut binary = Binary::connect(cluster.node("n1").memcached());
+    let set = Packet { opaque: 7, ..Packet::new(SET, "greeting", "hello") };
+    let [stored] = binary.run(&set).try_into().unwrap();
+    assert_eq!((stored.opcode, stored.status, stored.opaque), (SET, 0, 7));
+    assert_eq!(binary.ask(GET, "greeting", ""), (0, "hello".into()));
+    let read = Text::connect(cluster.node("n2").memcached()).run("mg greeting c v");
+    assert_eq!(read, format!("VA 5 c{}|hello", stored.cas));
+
+    let fields = binary.run(&Packet::new(STAT, "", ""));
+    assert!(fields.iter().any(|field| field.key == b"curr_items"));
+    assert!(fields.last().unwrap().key.is_empty());
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn without_users_a_first_set_is_stored_or_refused() {
+    let cluster = SHARED.get();
+    let first = |key: &str, value: &str| {
+        let commands = format!("set {key} 0 0 {}|{value}|mg {key} v", value.len());
+        Text::connect(cluster.node("n1").memcached()).run(&commands)
+    };
+    assert_eq!(first("note", "see kvt_1"), "STORED|VA 9|see kvt_1");
+    let login = format!("shop kvt_{}_{}", "1".repeat(16), "2".repeat(64));
+    assert!(first("auth", &login).starts_with("CLIENT_ERROR authentication failure"));
+    assert_eq!(Text::connect(cluster.node("n1").memcached()).run("mg auth"), "EN");
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_quiet_increment_returns_the_number_that_it_creates() {
+    let cluster = SHARED.get();
+    let mut text = Text::connect(cluster.node("n1").memcached());
+    assert_eq!(text.run("ma created N0 J7 v q|ma created N0 v q|mg created v"), "VA 1|7|VA 1|8");
 }
 
 #[cfg(feature = "slow")]
@@ -114,4 +144,18 @@ fn a_first_set_logs_in_and_rights_apply() {
         assert!(report.run(write).starts_with("CLIENT_ERROR"), "{write}");
     }
     assert_eq!(report.run("get key"), "VALUE key 0 1|a|END");
+
+    const REFUSED: u16 = 0x20;
+    let mut binary = Binary::connect(cluster.node("n1").memcached());
+    let plain = |user: &str, token: &str| format!("\0{user}\0{}", token.trim());
+    assert_eq!(binary.ask(LIST_MECHANISMS, "", ""), (0, "PLAIN".into()));
+    assert_eq!(binary.ask(GET, "key", "").0, REFUSED);
+    assert_eq!(binary.ask(LOG_IN, "PLAIN", &plain("report", &reader)).0, 0);
+    assert_eq!(binary.ask(GET, "key", ""), (0, "a".into()));
+    assert_eq!(binary.ask(SET, "key", "b").0, REFUSED);
+    assert_eq!(binary.ask(FLUSH, "", "").0, REFUSED);
+    assert_eq!(binary.ask(LOG_IN, "PLAIN", &plain("shop", &reader)).0, REFUSED);
+    assert_eq!(binary.ask(GET, "key", "").0, REFUSED);
+    assert_eq!(binary.ask(LOG_IN, "PLAIN", &plain("shop", &writer)).0, 0);
+    assert_eq!(binary.ask(SET, "key", "b").0, 0);
 }

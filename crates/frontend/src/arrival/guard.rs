@@ -54,6 +54,11 @@ impl StallGuard {
         }
     }
 
+    /// The start of the stall during which the current input may have arrived.
+    pub fn delayed_since(&self) -> Option<Instant> {
+        self.backlog.delayed_since()
+    }
+
     /// Whether the last verdict was to wait.
     pub fn is_waiting(&self) -> bool {
         self.waiting_since.is_some()

@@ -1,22 +1,23 @@
 //! The port's keyspace. It is read as empty until the first write creates it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvorum_cluster::{CacheSettings, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::pipeline_collector::stride::{Destination, Leg, Stride};
-use kvorum_frontend::{Failure, Host, RecentCounts, Retry, Right, Target};
+use kvorum_frontend::{Failure, Host, RecentCounts, Right, Target, random};
 use kvorum_journal::{Eviction, RangeMap};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Client;
 use crate::combiner::{Location, MemcachedCaller};
 use crate::command::Command;
-use crate::stats::{Counters, MAX_CONNECTIONS, Report};
+use crate::stats::Counters;
 
 /// The limit of a keyspace that the port creates.
 const DEFAULT_SIZE_BYTES: u64 = 1 << 30;
@@ -30,15 +31,19 @@ pub(crate) struct Port {
     pub(super) combiners: Vec<Arc<Combiner<MemcachedCaller>>>,
     /// The id of the keyspace whose creation this node has waited for.
     writable: AtomicU64,
-    counts: RecentCounts,
+    pub(super) counts: RecentCounts,
+    /// Identifies this process, and so its monotonic clock.
+    pub(crate) process: u64,
+    /// Dropping the sender cancels the flush that waits for its delay.
+    pub(super) scheduled_flush: Mutex<Option<oneshot::Sender<()>>>,
 }
 
 /// Where the keyspace puts its keys.
 pub(super) struct Locator {
     placement: Placement,
     ranges: Option<Arc<RangeMap>>,
-    /// Whether all leaders can run a pipeline across journals.
-    is_upgraded: bool,
+    /// Whether all leaders can run a pipeline across journals, and read a large value whole.
+    pub(super) is_upgraded: bool,
 }
 
 impl Locator {
@@ -72,6 +77,8 @@ impl Port {
                 .collect(),
             writable: AtomicU64::new(u64::MAX),
             counts: RecentCounts::default(),
+            process: random(),
+            scheduled_flush: Mutex::default(),
             host,
         }
     }
@@ -96,7 +103,7 @@ impl Port {
     }
 
     /// The settings that the keyspace has, or gets with its first write.
-    fn settings(&self) -> CacheSettings {
+    pub(super) fn settings(&self) -> CacheSettings {
         if let Some(id) = self.id() {
             return self.host.with_view(|view| view.catalog.cache(id));
         }
@@ -150,60 +157,5 @@ impl Client {
         let outdated =
             || Failure::Unavailable("this node's list of keyspaces is out of date".into());
         port.id().map(Some).ok_or_else(outdated)
-    }
-
-    pub(crate) async fn flush(&self) -> Result<(), Failure> {
-        self.counters().flushes.fetch_add(1, Ordering::Relaxed);
-        let mut retry = Retry::new(self.host(), false);
-        loop {
-            let attempt = async {
-                self.open(Right::Write, retry.timeout()).await?;
-                let deadline = Instant::now() + retry.timeout();
-                self.principal.truncate(vec![self.port.target], deadline).await
-            };
-            let Err(failure) = attempt.await else { return Ok(()) };
-            retry.after(failure).await?;
-        }
-    }
-
-    /// Writes the reply to `stats`, and returns its last line.
-    pub(crate) async fn stats(
-        &self,
-        topic: Option<&[u8]>,
-        out: &mut Vec<u8>,
-    ) -> Result<&'static str, Failure> {
-        let Port { host, target, counters, counts, .. } = &*self.port;
-        self.principal.admit(*target, Right::Read)?;
-        let may_monitor = self.principal.rights()?.may_monitor();
-        let settings = self.port.settings();
-        let max_bytes = settings.limit_bytes().unwrap_or(0);
-        let mut report = Report { host: &**host, out };
-        match topic {
-            None => {
-                counts.refresh(&**host, target.keyspace).await;
-                report.general(counts.total(), max_bytes);
-                if may_monitor {
-                    report.activity(counters);
-                }
-            }
-            Some(b"settings") => {
-                let evicts = settings.eviction.unwrap_or_default() != Eviction::None;
-                let paged_bytes =
-                    self.account.limits().value.min(settings.max_value_bytes.unwrap_or(0) as usize);
-                report.field("maxbytes", max_bytes);
-                report.field("maxconns", MAX_CONNECTIONS);
-                report.field("evictions", if evicts { "on" } else { "off" });
-                report.field("cas_enabled", "yes");
-                report.field("binding_protocol", "ascii");
-                report.field(
-                    "item_size_max",
-                    paged_bytes.max(self.principal.max_pair_bytes(target.keyspace)),
-                );
-            }
-            // There are no slabs.
-            Some(b"items" | b"slabs" | b"sizes") => {}
-            Some(_) => return Ok("ERROR"),
-        }
-        Ok("END")
     }
 }

@@ -7,13 +7,11 @@ use kvorum_journal::Miss;
 use kvorum_redis::paged::StringRoot;
 
 use super::item::{Item, Items, Pages};
-use crate::command::{Command, Outcome, Status, Verb};
+use crate::command::{Call, Command, MAX_JOINED_BYTES, Outcome, Status, Verb};
 use crate::parser::parse_number;
 
 /// The sender reads the pages of a larger value itself, so that the journal need not wait.
 const MAX_READ_BYTES: usize = 1 << 20;
-/// `append` and `prepend` rewrite the whole value in one commit.
-const MAX_JOINED_BYTES: usize = 4 << 20;
 
 /// Why a command has no outcome with an item.
 pub(super) enum Stop {
@@ -39,13 +37,14 @@ impl From<Status> for Stop {
 pub(super) struct Evaluator<'a, 'b> {
     items: Items<'a, 'b>,
     may_write: bool,
+    reads_whole: bool,
     hits: u64,
     misses: u64,
 }
 
 impl<'a, 'b> Evaluator<'a, 'b> {
-    pub(super) fn new(items: Items<'a, 'b>, may_write: bool) -> Self {
-        Self { items, may_write, hits: 0, misses: 0 }
+    pub(super) fn new(items: Items<'a, 'b>, call: &Call) -> Self {
+        Self { items, may_write: call.may_write, reads_whole: call.reads_whole, hits: 0, misses: 0 }
     }
 
     pub(super) fn finish(self) {
@@ -88,7 +87,9 @@ impl<'a, 'b> Evaluator<'a, 'b> {
         }
         if command.wants_value {
             match item.root.length() {
-                length if length > MAX_READ_BYTES => outcome.root = item.paged_row().map(Box::new),
+                length if length > MAX_READ_BYTES && !self.reads_whole => {
+                    outcome.root = item.paged_row().map(Box::new);
+                }
                 length if length > room => return Err(Stop::NeedsRoom(length)),
                 _ => outcome.value = self.items.value(&item)?,
             }
@@ -124,7 +125,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
         let old_ttl = self.items.ttl_seconds(&item);
         item.root.metadata.has_winner = true;
         self.update_expiry(command, &mut item);
-        Ok(Outcome { has_won: true, old_ttl, ..self.write(command, item)? })
+        Ok(Outcome { has_won: true, is_created: true, old_ttl, ..self.write(command, item)? })
     }
 
     fn store(&mut self, command: &Command, found: Option<&Item>) -> Result<Outcome, Stop> {
@@ -142,9 +143,12 @@ impl<'a, 'b> Evaluator<'a, 'b> {
             return Err(Status::TooLarge.into());
         }
         match (command.verb(), found, command.expected_cas) {
-            (Verb::Add, Some(_), _) | (Verb::Replace, None, None) => {
+            (Verb::Add, Some(_), _) => {
+                // Clients renew a lock or a marker with `add`, so it must delay the eviction.
+                self.items.rows.touch(&command.key);
                 return Err(Status::NotStored.into());
             }
+            (Verb::Replace, None, None) => return Err(Status::NotStored.into()),
             (Verb::Add, None, _) | (_, _, None) => {}
             (_, None, Some(_)) => return Err(Status::NotFound.into()),
             (_, Some(old), Some(cas)) if cas == old.cas() => {}
@@ -198,6 +202,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
     }
 
     fn add(&mut self, command: &Command, found: Option<Item>) -> Result<Outcome, Stop> {
+        let is_created = found.is_none();
         let mut item = match (found, command.vivify) {
             (Some(old), _) if old.root.length() == 0 => return Err(Status::NotANumber.into()),
             (Some(old), _) => {
@@ -218,7 +223,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
         let old_ttl = self.items.ttl_seconds(&item);
         self.update_expiry(command, &mut item);
         let value = self.items.value(&item)?;
-        Ok(Outcome { value, old_ttl, ..self.write(command, item)? })
+        Ok(Outcome { value, old_ttl, is_created, ..self.write(command, item)? })
     }
 
     fn update_expiry(&self, command: &Command, item: &mut Item) {

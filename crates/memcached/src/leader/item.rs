@@ -8,10 +8,7 @@ use kvorum_redis::Kind;
 use kvorum_redis::paged::{Metadata, StringRoot};
 
 use super::evaluate::Stop;
-use crate::command::Status;
-
-/// A larger time is a Unix time.
-const MAX_RELATIVE_SECONDS: i64 = 30 * 24 * 60 * 60;
+use crate::command::{MAX_RELATIVE_SECONDS, Status};
 
 pub(super) struct Item {
     pub(super) root: StringRoot,
@@ -44,6 +41,22 @@ impl Item {
         }
     }
 
+    /// A collection is no item.
+    pub(super) fn of(row: &Row) -> Option<Self> {
+        if row.tag != u32::from(Kind::String.tag()) {
+            return None;
+        }
+        let mut item = Self::new(row.value.clone(), 0, row.expires_at_ms);
+        item.version = row.version;
+        if let Some(extent) = row.extent {
+            item.root = StringRoot::decode(row.value.clone(), extent.count)?;
+            if extent.count > 0 {
+                item.pages = Pages::Owned(extent);
+            }
+        }
+        Some(item)
+    }
+
     pub(super) fn cas(&self) -> u64 {
         self.root.metadata.cas.unwrap_or(self.version)
     }
@@ -58,22 +71,8 @@ impl Item {
 }
 
 impl Items<'_, '_> {
-    /// A collection is no item.
     pub(super) fn get(&mut self, key: &[u8]) -> Result<Option<Item>, Miss> {
-        let is_string = |row: &&Row| row.tag == u32::from(Kind::String.tag());
-        let Some(row) = self.rows.get(key)?.filter(is_string) else { return Ok(None) };
-        let mut item = Item::new(row.value.clone(), 0, row.expires_at_ms);
-        item.version = row.version;
-        if let Some(extent) = row.extent {
-            let Some(root) = StringRoot::decode(row.value.clone(), extent.count) else {
-                return Ok(None);
-            };
-            item.root = root;
-            if extent.count > 0 {
-                item.pages = Pages::Owned(extent);
-            }
-        }
-        Ok(Some(item))
+        Ok(self.rows.get(key)?.and_then(Item::of))
     }
 
     pub(super) fn value(&mut self, item: &Item) -> Result<Bytes, Stop> {

@@ -39,9 +39,8 @@ pub(super) fn parse(name: &[u8], words: Words) -> Result<Line, &'static str> {
         (b"decr", 2..=3) => request(arithmetic(Verb::Decrement, &args), Form::Number),
         (b"touch", 2..=3) => request(touch(&args), Form::Word("TOUCHED")),
         (b"flush_all", 0..=2) => match options.first().map_or(Some(0), |delay| parse_time(delay)) {
-            Some(..=0) => Request::FlushAll { is_quiet },
-            Some(_) => {
-                reply("CLIENT_ERROR flush_all takes no delay; send it when it is due", is_quiet)
+            Some(delay) => {
+                Request::FlushAll { delay, style: Style { form: Form::Word("OK"), is_quiet } }
             }
             None => reply(BAD_TIME, is_quiet),
         },
@@ -49,11 +48,14 @@ pub(super) fn parse(name: &[u8], words: Words) -> Result<Line, &'static str> {
         (b"cache_memlimit", _) => {
             reply("CLIENT_ERROR use kvctl keyspace alter NAME --max-size SIZE", is_quiet)
         }
-        (b"stats", _) => Request::Stats(args.first().cloned()),
+        (b"stats", _) => {
+            let style = Style { form: Form::Word("END"), is_quiet: false };
+            Request::Stats(args.first().cloned(), style)
+        }
         (b"version", _) => Request::Version,
-        (b"quit", _) => Request::Quit,
+        (b"quit", _) => Request::Quit(Vec::new()),
         // Any web page can make a browser send this, with commands in the body.
-        (_, 2) if args[1].starts_with(b"HTTP/") => Request::Close(b""),
+        (_, 2) if args[1].starts_with(b"HTTP/") => Request::Close(Vec::new()),
         _ => return Err(UNKNOWN),
     }))
 }

@@ -366,6 +366,10 @@ impl Principal for OneShard {
         Box::pin(async { Ok(()) })
     }
 
+    fn admit_flush(&self, _: Target) -> BoxFuture<'_, Result<(), Failure>> {
+        unreachable!("the Redis port truncates its databases")
+    }
+
     fn create_cache(
         &self,
         _: Target,

@@ -3,7 +3,6 @@
 
 ini_set('session.save_handler', 'memcached');
 ini_set('session.save_path', $argv[1]);
-ini_set('memcached.sess_binary_protocol', '0');
 ini_set('memcached.sess_lock_expire', '2');
 ini_set('session.use_cookies', '0');
 ini_set('session.cache_limiter', '');

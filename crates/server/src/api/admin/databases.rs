@@ -168,6 +168,21 @@ impl Databases {
         Ok(())
     }
 
+    /// Authorises and audits a flush whose protocol deletes the keys itself.
+    pub(crate) async fn admit_flush(
+        &self,
+        principal: Principal,
+        database: Target,
+    ) -> Result<(), AdminError> {
+        let action = Action::new("keyspace.truncate", Right::Write).on_target(database);
+        let check = async |node: &Arc<NodeHandle>| {
+            let view = node.view();
+            let Some(keyspace) = view.catalog.by_name(database.storage()) else { return Ok(()) };
+            keyspace.check_unprotected().map_err(|error| AdminError::invalid(error.to_string()))
+        };
+        Admin::new(Arc::clone(&self.node), principal).administer(action, check).await
+    }
+
     /// Removes all keys of the databases, which must exist.
     pub(crate) async fn truncate(
         &self,

@@ -154,6 +154,10 @@ impl kvorum_frontend::Principal for ProtocolClient {
         )
     }
 
+    fn admit_flush(&self, target: Target) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move { Ok(self.databases.admit_flush(self.principal(), target).await?) })
+    }
+
     fn set_notifications(
         &self,
         target: Target,
