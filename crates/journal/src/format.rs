@@ -322,9 +322,22 @@ pub(crate) struct State {
     pub(crate) ledger: Option<Ledger>,
     #[prost(uint64, tag = "11")]
     pub(crate) expired_keys: u64,
+    /// An upper bound for the versions of all deletes of rows so far. `None` in commits of older
+    /// releases.
+    #[prost(fixed64, optional, tag = "20")]
+    pub(crate) deleted_version: Option<u64>,
+    /// An upper bound for the versions of the deletes that moves have not carried over, because
+    /// their sources had forgotten them.
+    #[prost(fixed64, tag = "21")]
+    pub(crate) forgotten_by_sources: u64,
 }
 
 impl State {
+    /// An upper bound for the versions of all deletes of rows so far.
+    pub(crate) fn last_delete(&self) -> u64 {
+        self.deleted_version.unwrap_or(self.version)
+    }
+
     /// The journal's size; `None` if it has no size limit.
     pub(crate) fn fill(&self) -> Option<Fill> {
         let ledger = self.ledger.as_ref()?;

@@ -197,6 +197,8 @@ pub(crate) struct Tail {
     /// The deletes of the unflushed commits that were dropped from memory, oldest first.
     dropped: VecDeque<Dropped>,
     pub(crate) deletion_bytes: u64,
+    /// An upper bound for the versions of the deletes that are no longer in memory.
+    pub(crate) forgotten_version: u64,
     flushed: Mark,
 }
 
@@ -242,6 +244,7 @@ impl Tail {
             self.dropped.pop_front_if(|dropped| dropped.commit_version <= flushed.state.version)
         {
             self.deletion_bytes -= dropped.deletions.memory();
+            self.forgotten_version = self.forgotten_version.max(dropped.commit_version);
         }
         self.dropped.shrink_to(2 * self.dropped.len());
     }
@@ -266,16 +269,18 @@ impl Tail {
             self.released_bytes -= logged.memory();
             self.released -= 1;
             self.after = logged.last;
-            // Remember the deletes of an unflushed commit. They are the only trace of a key that
-            // was created and deleted again, which a client that watches the absent key must
-            // notice.
-            if logged.last > self.flushed.position
-                && !logged.deletions.deletes.is_empty()
-                && !config.omits(Mutant::ForgetDeletions)
-            {
+            if logged.deletions.deletes.is_empty() || config.omits(Mutant::ForgetDeletions) {
+                continue;
+            }
+            // Deletes are the only trace of a key that was created and deleted again, which a
+            // client that watches the absent key must notice. Remember those of an unflushed
+            // commit. For the others, note how far the gap reaches, so that an older watch fails.
+            let commit_version = logged.commit.state.version;
+            if logged.last > self.flushed.position {
                 self.deletion_bytes += logged.deletions.memory();
-                let commit_version = logged.commit.state.version;
                 self.dropped.push_back(Dropped { deletions: logged.deletions, commit_version });
+            } else {
+                self.forgotten_version = self.forgotten_version.max(commit_version);
             }
         }
     }

@@ -192,9 +192,17 @@ impl Transaction<'_> {
         self.writes.insert(Row::register(key.as_ref()), Some(Box::new(row)));
     }
 
-    /// Deletes a row, if there is one.
+    /// Deletes a row, if there is one. If this transaction has created it, feeds and
+    /// [`deleted_since`](Self::deleted_since) still show the delete.
     pub fn delete(&mut self, key: impl AsRef<[u8]>) {
         self.writes.insert(Row::register(key.as_ref()), None);
+    }
+
+    /// Like [`delete`](Self::delete), but feeds and [`deleted_since`](Self::deleted_since) show it
+    /// even if the row is absent. This is for an evaluator with a working copy of its own, in which
+    /// it may have created the row.
+    pub fn delete_and_log(&mut self, key: impl AsRef<[u8]>) {
+        self.writes.insert_logged_delete(Row::register(key.as_ref()));
     }
 
     /// Starts a new *step*, whose writes get the next version, unless nothing is written yet. This
@@ -260,11 +268,19 @@ impl Transaction<'_> {
     }
 
     /// The keys that were deleted at a version above `version`, each with the version of its
-    /// delete. This covers all unflushed commits, and the flushed ones that are still in memory.
+    /// delete. This covers all unflushed commits, and the flushed ones that are still in memory. It
+    /// is complete if `version` is at least [`forgotten_version`](Self::forgotten_version).
     pub fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         let uncommitted =
             self.uncommitted.into_iter().flat_map(move |commit| commit.deleted_since(version));
         self.tail.deleted_since(version).chain(uncommitted)
+    }
+
+    /// An upper bound for the versions of the deletes that [`deleted_since`](Self::deleted_since)
+    /// lacks. It is at most the [last version](Self::last_version).
+    #[must_use]
+    pub fn forgotten_version(&self) -> u64 {
+        self.tail.forgotten_version.max(self.state.forgotten_by_sources)
     }
 
     /// The *read epoch*: a counter that rises whenever rows may have changed. An evaluator may

@@ -31,7 +31,9 @@ pub(crate) struct Writes {
 struct Write {
     row: Option<Box<Row>>,
     step: u32,
-    has_interim: bool,
+    /// Whether a delete is logged even if the row was absent before the transaction. It is the only
+    /// trace of a row that the transaction has created and deleted again.
+    is_always_logged: bool,
 }
 
 /// Whether a change is the transaction's last one of its register. A final change of a row has the
@@ -53,6 +55,11 @@ impl Writes {
     /// The last write of a register: `Some(None)` for a delete, and `None` if it was not written.
     pub(crate) fn get(&self, register: &[u8]) -> Option<Option<&Row>> {
         self.last.get(register).map(|write| write.row.as_deref())
+    }
+
+    /// Whether the last write of a register is logged even if it changes nothing.
+    pub(crate) fn is_always_logged(&self, register: &[u8]) -> bool {
+        self.last.get(register).is_some_and(|write| write.is_always_logged)
     }
 
     /// The keys of the rows that are written.
@@ -80,13 +87,23 @@ impl Writes {
     }
 
     pub(crate) fn insert(&mut self, register: Bytes, row: Option<Box<Row>>) {
-        let write = Write { row, step: self.step, has_interim: false };
+        self.add(register, Write { row, step: self.step, is_always_logged: false });
+    }
+
+    /// Adds a delete that is logged even if the row is absent.
+    pub(crate) fn insert_logged_delete(&mut self, register: Bytes) {
+        self.add(register, Write { row: None, step: self.step, is_always_logged: true });
+    }
+
+    fn add(&mut self, register: Bytes, write: Write) {
         match self.last.entry(register) {
             Entry::Vacant(entry) => drop(entry.insert(write)),
             Entry::Occupied(mut entry) => {
                 let old = entry.insert(write);
-                let is_interim = old.step < self.step && Kind::Row.holds(entry.key());
-                entry.get_mut().has_interim = is_interim || old.has_interim;
+                let is_row = Kind::Row.holds(entry.key());
+                let is_interim = old.step < self.step && is_row;
+                entry.get_mut().is_always_logged |=
+                    is_interim || is_row && old.row.is_some() || old.is_always_logged;
                 // Do not keep a replaced root for feeds. Only the last image of each page is
                 // logged, so that root would describe pages that no watcher gets.
                 if is_interim && old.row.as_ref().is_none_or(|row| row.extent.is_none()) {
@@ -116,10 +133,8 @@ impl Writes {
         let mut conversion = Conversion { changes, garbage: Vec::new() };
         for (key, write) in last {
             let old = if Kind::Page.holds(&key) { None } else { old_row(&key)? };
-            // If an earlier step has written the row, feeds show that write. They must show its
-            // delete too, although that changes nothing.
-            if write.has_interim && write.row.is_none() && old.is_none() {
-                conversion.changes.push((Impact::Final { old: None }, change_of(key, write)));
+            if write.is_always_logged && write.row.is_none() && old.is_none() {
+                conversion.add_delete_of_absent(change_of(key, write));
             } else {
                 conversion.add(change_of(key, write), old, &owned, config);
             }
@@ -176,6 +191,13 @@ impl Conversion {
         if old.is_some() || change.row.is_some() {
             self.changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
         }
+    }
+
+    /// Adds the delete of a row that the transaction has created itself. That changes nothing, but
+    /// feeds may have shown the row, and a client that watches the absent key must notice it.
+    pub(crate) fn add_delete_of_absent(&mut self, change: Change) {
+        assert!(change.row.is_none(), "only a delete leaves an absent row as it is");
+        self.changes.push((Impact::Final { old: None }, change));
     }
 
     pub(crate) fn finish(self, config: &Config) -> Vec<(Impact, Change)> {

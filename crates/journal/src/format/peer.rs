@@ -345,6 +345,9 @@ pub(crate) struct PeerResponse {
     /// `version` of each are set.
     #[prost(message, repeated, tag = "22")]
     pub(crate) deletes: Vec<Change>,
+    /// For a [`CopyRequest`]: an upper bound for the versions of the deletes that `deletes` lacks.
+    #[prost(fixed64, tag = "30")]
+    pub(crate) forgotten_version: u64,
     /// For a [`ResolutionPart`]: how many bytes the participant has, unless it needs no more.
     #[prost(uint64, optional, tag = "10")]
     pub(crate) received: Option<u64>,

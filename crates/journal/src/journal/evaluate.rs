@@ -539,8 +539,13 @@ impl<C> Journal<C> {
                 self.sweep.added_items += 1;
             }
             state.version = state.version.max(row.version);
-        } else if change.version == 0 {
-            change.version = state.version;
+        } else {
+            if change.version == 0 {
+                change.version = state.version;
+            }
+            if Kind::Row.holds(&change.key) {
+                state.deleted_version = Some(state.last_delete().max(change.version));
+            }
         }
         let is_replaced =
             Kind::Page.holds(&change.key) && self.batch.written.rows().contains_key(&change.key);

@@ -37,6 +37,7 @@ impl<C> Journal<C> {
         self.census.committed_key = self.head.census_key.clone();
         self.tail = Tail::default();
         self.tail.after = mark.position;
+        self.tail.forgotten_version = mark.state.last_delete();
         self.tail.set_flushed(self.head.flushed);
         self.receipts = Receipts::default();
         self.receipts.forgotten_position = mark.position;
@@ -105,6 +106,7 @@ impl<C> Journal<C> {
         assert!(self.stage == Stage::Recovering, "a journal is replayed once, before it serves");
         self.position = reader.next - 1;
         self.state = self.applied.state;
+        self.state.deleted_version = Some(self.state.last_delete());
         if !self.config.omits(Mutant::ForgetCensusKey) {
             self.census.next_key = self.census.committed_key.clone();
         }

@@ -75,7 +75,8 @@ impl Snapshot {
     }
 
     /// Prepares the effects of a transaction for [`Transaction::set_prepared`]: its `rows`, where
-    /// `None` is a delete; its `pages`, by extent and number; and its `messages`.
+    /// `None` is a [logged delete](Transaction::delete_and_log); its `pages`, by extent and number;
+    /// and its `messages`.
     ///
     /// `get` reads the current row of a key: with [`Self::get`], or if that fails, with
     /// [`Transaction::get`] on the journal's thread.
@@ -98,7 +99,10 @@ impl Snapshot {
         let earliest_expiry_ms = expiries.min();
         let mut writes = Writes::default();
         for (key, row) in rows {
-            writes.insert(Row::register(&key), row);
+            match row {
+                Some(row) => writes.insert(Row::register(&key), Some(row)),
+                None => writes.insert_logged_delete(Row::register(&key)),
+            }
         }
         for ((id, number), page) in pages {
             writes.insert(page_key(id, number), Some(Box::new(Row::new(page))));

@@ -49,6 +49,7 @@ impl ForeignWrites {
             let Ok(Location::Foreign(old)) = access.locate_metadata(&register) else {
                 unreachable!("a transaction writes only the keys that it has locked")
             };
+            let is_always_logged = writes.is_always_logged(&register);
             let row = writes.remove(&register);
             if let Some(extent) = row.as_deref().and_then(|row| row.extent) {
                 for (register, page) in writes.remove_pages(extent.id()) {
@@ -61,7 +62,7 @@ impl ForeignWrites {
                     foreign.add(journal, hidden, delete);
                 }
             }
-            if old.is_some() || row.is_some() {
+            if old.is_some() || row.is_some() || is_always_logged {
                 let size = |row: &Row| Weighed::of(&key, row, scale).bytes.cast_signed();
                 let described = access.foreign.described.get(&register);
                 let unfetched_bytes = described.map_or(0, |old| old.value_bytes.cast_signed());
@@ -166,14 +167,16 @@ impl Transaction<'_> {
         summary.map_or(self.last_version(), |summary| summary.last_version)
     }
 
-    /// Whether a key of any journal was [deleted since](Self::deleted_since) a version.
+    /// Whether a key of any journal was [deleted since](Self::deleted_since) a version. This is
+    /// also true if that journal has [forgotten](Self::forgotten_version) some deletes since then.
     ///
     /// # Errors
     ///
     /// The key's journal has yet to be asked.
     pub fn is_deleted_since(&self, key: &Bytes, version: u64) -> Result<bool, Miss> {
         let Some(access) = self.earlier.access.filter(|_| !self.owns(key)) else {
-            return Ok(self.deleted_since(version).any(|(deleted, _)| key == deleted));
+            return Ok(self.forgotten_version() > version
+                || self.deleted_since(version).any(|(deleted, _)| key == deleted));
         };
         if let Some(last) = access.foreign.deletes.get(key).filter(|last| last.since <= version) {
             return Ok(last.version > version);

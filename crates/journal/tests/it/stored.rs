@@ -57,6 +57,10 @@ enum Call {
     CheckPage(u8),
     /// Checks that a transaction that read this key just before its delete would notice that.
     CheckDeleted(u32),
+    /// Writes a key and deletes it again, in one step.
+    CreateAndDelete(u32),
+    /// Checks whether a watch of this absent key, taken at this version, counts it as deleted.
+    CheckWatch(u32, u64, bool),
     /// Counts the keys of all journals, under a shared lock.
     Count,
     /// Checks that a range read does not find this key.
@@ -80,6 +84,8 @@ struct Stored {
     done: Vec<Io>,
     /// The number of keys before the last transaction.
     keys: u64,
+    /// The highest version at that time.
+    version: u64,
 }
 
 impl Stored {
@@ -97,6 +103,7 @@ impl Stored {
             waiting: Vec::new(),
             done: Vec::new(),
             keys: 0,
+            version: 0,
         };
         stored.conditions.peers_are_current = true;
         stored.call(Call::Nothing);
@@ -133,6 +140,7 @@ impl Stored {
         loop {
             let evaluate = |call: &mut Call, rows: &mut Transaction<'_>| {
                 self.keys = rows.counts().keys;
+                self.version = rows.last_version();
                 evaluate(*call, rows)
             };
             self.journal.advance(self.conditions, evaluate, &mut self.waiting);
@@ -270,6 +278,15 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
                 |version| rows.deleted_since(version).find(|(deleted, _)| *deleted == key);
             let (_, version) = delete_since(1).expect("the delete is remembered");
             assert!(delete_since(version - 1).is_some());
+        }
+        Call::CreateAndDelete(key) => {
+            rows.get(&key.to_be_bytes())?;
+            rows.put(key.to_be_bytes(), Row::new("brief"));
+            rows.delete(key.to_be_bytes());
+        }
+        Call::CheckWatch(key, version, is_deleted) => {
+            let key = Bytes::copy_from_slice(&key.to_be_bytes());
+            assert_eq!(rows.is_deleted_since(&key, version)?, is_deleted);
         }
         Call::Stage(id, before) => {
             // As a node does, it refuses an upload to a range that is being drained.

@@ -351,7 +351,8 @@ impl<C> Journal<C> {
             return Some(Phase::Due(Task::Store));
         }
         let response_bytes = response.len() as u64;
-        let PeerResponse { locked, ranges, page, terms, deletes, .. } = decode(response).ok()?;
+        let PeerResponse { locked, ranges, page, terms, deletes, forgotten_version, .. } =
+            decode(response).ok()?;
         // Give up if the source was rolled back behind what the copy has. Its feed would not bring
         // the changes that have replaced the lost ones.
         let is_rolled_back = (locked.is_some() || page.is_some())
@@ -386,6 +387,9 @@ impl<C> Journal<C> {
                 incoming.note_read(page.cursor);
                 incoming.progress.cursor.get_or_insert(page.cursor);
                 incoming.steps = deletes.into_iter().map(Step::Deleted).collect();
+                if forgotten_version > 0 {
+                    incoming.steps.push_back(Step::Forgotten(forgotten_version));
+                }
                 incoming.steps.extend(steps_of_rows(page));
             }
             Question::Pages => {
@@ -485,6 +489,10 @@ impl<C> Journal<C> {
         let after_moves = self.after_all_moves();
         let version = self.next_version().max(lock.summary.next_version).max(after_moves);
         self.state.version = version;
+        if !is_traced {
+            // The copy has come without the source's earlier deletes.
+            self.note_forgotten(lock.summary.last_version);
+        }
         if !self.config.omits(Mutant::ForgetTotals) {
             self.add_range(totals);
         }

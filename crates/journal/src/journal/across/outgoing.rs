@@ -16,10 +16,12 @@ impl<C> Journal<C> {
     pub(super) fn read_for_target(&self, request: &CopyRequest, job: &BatchJob<C>) -> PeerResponse {
         let mut page = Page { cursor: self.cursor(), ..self.page(job) };
         let mut deletes = Vec::new();
+        let mut forgotten_version = 0;
         if request.is_traced && !request.part.of_pages {
             if !self.config.omits(Mutant::CopyWithoutDeletes) {
                 deletes = self.deletes_within(&request.part, &mut page);
             }
+            forgotten_version = self.tail.forgotten_version.max(self.state.forgotten_by_sources);
             // The target would otherwise evict the keys by the times of their last writes.
             for found in &mut page.rows {
                 if let Some(used_ms) = self.noted_use_ms(&found.key)
@@ -29,7 +31,7 @@ impl<C> Journal<C> {
                 }
             }
         }
-        PeerResponse { page: Some(page), deletes, ..PeerResponse::default() }
+        PeerResponse { page: Some(page), deletes, forgotten_version, ..PeerResponse::default() }
     }
 
     /// The last remembered delete of each key that `page`, the first page of `part`, covers. A

@@ -325,6 +325,13 @@ pub(in crate::journal) fn prepare_lock(
         }
     }
     if let Some(version) = wanted.deleted_since {
+        // Any of the keys may be among the deletes that this journal has forgotten.
+        let forgotten = rows.forgotten_version();
+        if forgotten > version {
+            for key in wanted.keys.iter().cloned() {
+                locked.deletes.push(Change { key, version: forgotten, ..Change::default() });
+            }
+        }
         let keys: BTreeSet<&[u8]> = wanted.keys.iter().map(|key| &key[..]).collect();
         for (key, version) in rows.deleted_since(version).filter(|(key, _)| keys.contains(key)) {
             let key = Bytes::copy_from_slice(key);

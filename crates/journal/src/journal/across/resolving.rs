@@ -134,7 +134,12 @@ impl<C> Journal<C> {
                 ..Change::default()
             };
             resolving.converted = Some(change.key.clone());
-            resolving.conversion.add(change, old, &resolving.owned, &self.config);
+            // The coordinator sends the delete of an absent row only if that must be logged.
+            if old.is_none() && change.row.is_none() && Kind::Row.holds(&change.key) {
+                resolving.conversion.add_delete_of_absent(change);
+            } else {
+                resolving.conversion.add(change, old, &resolving.owned, &self.config);
+            }
         }
     }
 }

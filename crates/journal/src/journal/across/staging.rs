@@ -46,6 +46,8 @@ pub(super) enum Step {
     EndOfPages(Option<u32>),
     /// A recent delete at the source, with its version, which is carried over for `WATCH`.
     Deleted(Change),
+    /// The source has forgotten some deletes up to this version.
+    Forgotten(u64),
 }
 
 impl Step {
@@ -201,7 +203,19 @@ impl<C> Journal<C> {
                     self.delete_stray(Row::register(&key), &Row::default(), version);
                 }
             }
+            Step::Forgotten(version) => {
+                self.begin_chore();
+                self.note_forgotten(version);
+            }
         }
+    }
+
+    /// Records that this journal lacks some of the source's deletes up to `version`, so that a
+    /// watch of an absent key from before then fails here as it would have there.
+    pub(super) fn note_forgotten(&mut self, version: u64) {
+        self.state.forgotten_by_sources = self.state.forgotten_by_sources.max(version);
+        // The source's clock may be ahead. Watches that begin here from now on must not fail.
+        self.state.version = self.state.version.max(version);
     }
 
     fn stage_row(&mut self, key: &Bytes, old: Option<Row>, mut row: Row, has_all_pages: bool) {

@@ -2,6 +2,7 @@
 
 mod oversight;
 mod unnoticed;
+mod watches;
 
 use core::time::Duration;
 use std::sync::Arc;
