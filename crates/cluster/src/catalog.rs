@@ -217,6 +217,18 @@ pub enum CatalogError {
         /// The name.
         name: String,
     },
+    /// A keyspace has a setting of its own, which would override a new default.
+    #[error(
+        "nothing was changed, because keyspace `{name}` has its own {setting}, which would \
+         override this setting; change that first with `kvctl keyspace alter {name} --{setting}`, \
+         or alter only the keyspace that you mean"
+    )]
+    Overridden {
+        /// The keyspace's name.
+        name: String,
+        /// The setting, as `kvctl` names it.
+        setting: &'static str,
+    },
     /// The limit of [`MAX_KEYSPACES`] has been reached.
     #[error("there are {MAX_KEYSPACES} keyspaces already; drop one first")]
     TooMany,

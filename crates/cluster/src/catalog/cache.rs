@@ -79,6 +79,16 @@ impl Catalog {
         }
     }
 
+    /// Whether the fields that are set in `settings` apply to the keyspace with this name, or will
+    /// once it is created.
+    #[must_use]
+    pub fn has_cache_settings(&self, name: &str, settings: CacheSettings) -> bool {
+        let own = self.by_name(name).map_or_default(|keyspace| keyspace.cache);
+        let default = self.default_caches.get(name).copied().unwrap_or_default();
+        let present = own.or(default).or(CacheSettings::OFF);
+        settings.or(present) == present
+    }
+
     /// Those of them that were set for this very keyspace.
     #[must_use]
     pub fn own_cache(&self, id: KeyspaceId) -> CacheSettings {
@@ -113,6 +123,41 @@ impl Catalog {
             return Err(needs_journals(name, &self.way_to_journals(id, name)));
         }
         Ok(self)
+    }
+
+    /// Has a keyspace follow its defaults for the fields that are set in `fields`.
+    pub(super) fn clear_own_cache(
+        &mut self,
+        name: &str,
+        fields: CacheSettings,
+    ) -> Result<(), CatalogError> {
+        let index = self.index_of(name)?;
+        let own = &mut self.keyspaces[index].cache;
+        own.max_size_bytes.take_if(|_| fields.max_size_bytes.is_some());
+        own.eviction.take_if(|_| fields.eviction.is_some());
+        own.max_value_bytes.take_if(|_| fields.max_value_bytes.is_some());
+        Ok(())
+    }
+
+    /// Fails if a keyspace has a setting of its own that differs from `defaults`.
+    pub(super) fn check_not_overridden(
+        &self,
+        name: &str,
+        defaults: CacheSettings,
+    ) -> Result<(), CatalogError> {
+        let Some(keyspace) = self.by_name(name) else { return Ok(()) };
+        let actual = keyspace.cache.or(defaults);
+        let wanted = defaults.or(keyspace.cache);
+        let setting = if actual.eviction != wanted.eviction {
+            "eviction"
+        } else if actual.max_size_bytes != wanted.max_size_bytes {
+            "max-size"
+        } else if actual.max_value_bytes != wanted.max_value_bytes {
+            "max-value"
+        } else {
+            return Ok(());
+        };
+        Err(CatalogError::Overridden { name: name.to_owned(), setting })
     }
 
     /// The remedy for a keyspace without journals, when a setting needs them.

@@ -40,12 +40,16 @@ pub enum KeyspaceChange {
         /// The keyspace's name, which can be reused later.
         name: Arc<str>,
     },
-    /// Alters a keyspace, and gives other names the same settings as their defaults. Those apply
-    /// to a keyspace that has no setting of its own, also if it is created later.
+    /// Makes settings apply to several keyspaces, as defaults by name. So they also apply to those
+    /// that are created later.
+    ///
+    /// It replaces the own settings of `name`, and the own notifications of all. It is refused if
+    /// one of `others` has a different cache setting of its own. That would override the default,
+    /// and to replace it could evict the keys that it protects.
     SetDefaults {
-        /// The keyspace that gets them as its own settings.
+        /// A keyspace that exists, against which the settings are checked.
         name: Arc<str>,
-        /// The names that get them as their defaults.
+        /// The other names, whose keyspaces need not exist.
         others: Vec<Arc<str>>,
         /// The new [notification bits](Catalog::notifications), if they change.
         notifications: Option<u32>,
@@ -152,21 +156,7 @@ impl Catalog {
             KeyspaceChange::Alter { name, options } => self.alter(self.clone(), name, options),
             KeyspaceChange::Drop { name } => self.drop_keyspace(name),
             KeyspaceChange::SetDefaults { name, others, notifications, cache } => {
-                let mut next = self.clone();
-                for other in others {
-                    if let Some(bits) = notifications {
-                        next = next.with_default_notifications([(Arc::clone(other), *bits)]);
-                    }
-                    if *cache != CacheSettings::default() {
-                        next = next.with_default_cache(Arc::clone(other), *cache);
-                    }
-                }
-                let options = KeyspaceOptions {
-                    notifications: *notifications,
-                    cache: *cache,
-                    ..KeyspaceOptions::default()
-                };
-                self.alter(next, name, &options)
+                self.set_defaults(name, others, *notifications, *cache)
             }
             KeyspaceChange::Truncate { names } => self.truncate(names),
             KeyspaceChange::RaiseVersionFloor { name, version } => {
@@ -213,6 +203,29 @@ impl Catalog {
             next.check_room_for_ranges(&name)?;
         }
         self.alter(next, &name, options)
+    }
+
+    fn set_defaults(
+        &self,
+        name: &Arc<str>,
+        others: &[Arc<str>],
+        notifications: Option<u32>,
+        cache: CacheSettings,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let options = KeyspaceOptions { notifications, cache, ..KeyspaceOptions::default() };
+        let mut next = self.clone().with_options(name, &options)?;
+        // Keep no setting of its own, which would outrank a later change through another keyspace.
+        next.clear_own_cache(name, cache)?;
+        for other in others.iter().chain([name]) {
+            if let Some(bits) = notifications {
+                next.replace_notifications(other, bits);
+            }
+            if cache != CacheSettings::default() {
+                next.check_not_overridden(other, cache)?;
+                next = next.with_default_cache(Arc::clone(other), cache);
+            }
+        }
+        self.alter(next, name, &KeyspaceOptions::default())
     }
 
     /// Applies options to `next`, which becomes the next version if it differs from `self`.

@@ -44,6 +44,14 @@ impl Catalog {
         self
     }
 
+    /// Sets the default for a name, and removes the setting with which its keyspace overrides that.
+    pub(super) fn replace_notifications(&mut self, name: &Arc<str>, bits: u32) {
+        self.default_notifications.insert(Arc::clone(name), bits);
+        if let Ok(index) = self.index_of(name) {
+            self.keyspaces[index].notifications = None;
+        }
+    }
+
     /// What a keyspace stores for a setting. The encoded catalog can tell "off" from no setting
     /// only beside a default.
     fn stored_notifications(&self, name: &str, bits: u32) -> Option<u32> {

@@ -1,4 +1,4 @@
-//! `CONFIG SET`. A setting applies to the selected database, and is the default for all others.
+//! `CONFIG SET`. As in Redis, a setting applies to all databases, and the last one holds.
 
 use bytes::Bytes;
 use kvorum_cluster::CacheSettings;
@@ -14,10 +14,17 @@ use crate::fault::{Fault, Retry};
 pub(crate) const OTHER_SETTING: &str = "only maxmemory, maxmemory-policy and \
     notify-keyspace-events apply; configure the node or the keyspace instead";
 
-const POLICIES: [(&str, Eviction); 3] = [
+/// Each policy of Redis with the nearest one here, which evicts among the same keys. The first name
+/// of each is the one that clients are told.
+const POLICIES: [(&str, Eviction); 8] = [
     ("noeviction", Eviction::None),
     ("allkeys-lru", Eviction::Lru),
+    ("allkeys-lfu", Eviction::Lru),
+    ("allkeys-random", Eviction::Lru),
     ("volatile-lru", Eviction::VolatileLru),
+    ("volatile-lfu", Eviction::VolatileLru),
+    ("volatile-random", Eviction::VolatileLru),
+    ("volatile-ttl", Eviction::VolatileLru),
 ];
 
 /// What a `CONFIG SET` asks for.
@@ -71,11 +78,11 @@ impl Change {
 pub(crate) async fn set(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<Reply, Fault> {
     db.authorize(Right::Write)?;
     let change = Change::parse(command, args)?;
-    if change.has_notifications() || change.cache.is_active() || db.has_journals() {
-        let mut retry = db.retry();
-        while let Err(fault) = change.apply(db, &retry).await {
-            retry.after(fault.in_preparation()).await?;
-        }
+    // Even if the selected database has no journals, and so neither evicts nor notifies, a setting
+    // that turns those off must reach the other databases.
+    let mut retry = db.retry();
+    while let Err(fault) = change.apply(db, &retry).await {
+        retry.after(fault.in_preparation()).await?;
     }
     Ok(Reply::OK)
 }
@@ -88,7 +95,10 @@ pub(crate) fn policy_name(settings: CacheSettings) -> &'static str {
 fn parse_policy(text: &[u8]) -> Result<Eviction, Error> {
     match POLICIES.iter().find(|(name, _)| text.eq_ignore_ascii_case(name.as_bytes())) {
         Some((_, policy)) => Ok(*policy),
-        None => Err(failed("maxmemory-policy", "allkeys-lru, volatile-lru or noeviction")),
+        None => {
+            let names = POLICIES.map(|(name, _)| name).join(", ");
+            Err(failed("maxmemory-policy", &format!("one of the following: {names}")))
+        }
     }
 }
 

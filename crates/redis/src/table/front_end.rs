@@ -129,8 +129,8 @@ pub(super) const SERVER: &[Command] = &[
     command("config|get", -3, "Returns the settings that match patterns.")
         .differs("Only the settings that clients and tools ask for."),
     command("config|set", -4, "Changes settings.").differs(
-        "Only `maxmemory`, `maxmemory-policy` and `notify-keyspace-events`. Each sets the selected \
-         database, and is the default for the others. Not with placement `key`.",
+        "Only `maxmemory`, `maxmemory-policy` and `notify-keyspace-events`. Each holds for all \
+         databases, unless it is refused. Not with placement `key`.",
     ),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_cluster::{CacheSettings, Keyspace, KeyspaceChange, Layout, View};
+use kvorum_cluster::{Keyspace, KeyspaceChange, Layout, View};
 use kvorum_control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_frontend::Right;
 use kvorum_gossip::State;
-use kvorum_redis_leader::Database;
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -57,37 +56,8 @@ impl Admin {
         };
         let action = Action::new(name, Right::Manage);
         let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
-        let proposal =
-            |change| Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
-        let opt_out = self.opt_out_of_notifications(&change).map(proposal);
-        let proposal = proposal(change);
-        self.administer_all(&actions, async |node| {
-            let changed = node.propose(proposal, timeout).await?;
-            match opt_out {
-                Some(opt_out) => node.propose(opt_out, timeout).await,
-                None => Ok(changed),
-            }
-        })
-        .await
-    }
-
-    /// What must follow an alteration that turns a database's notifications off. The catalog keeps
-    /// "off" only beside a default, so a later `CONFIG SET` would otherwise turn them on again.
-    fn opt_out_of_notifications(&self, change: &KeyspaceChange) -> Option<KeyspaceChange> {
-        let view = self.view();
-        if let KeyspaceChange::Alter { name, options } = change
-            && options.notifications == Some(0)
-            && Database::all().any(|database| database.keyspace() == &**name)
-            && !view.catalog.default_notifications().contains_key(name)
-        {
-            return Some(KeyspaceChange::SetDefaults {
-                name: Arc::clone(name),
-                others: vec![Arc::clone(name)],
-                notifications: Some(0),
-                cache: CacheSettings::default(),
-            });
-        }
-        None
+        let proposal = Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
+        self.administer_all(&actions, async |node| node.propose(proposal, timeout).await).await
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.

@@ -110,7 +110,8 @@ impl Databases {
         Ok(version)
     }
 
-    /// Sets the notification bits of a database, which must exist, and waits for the live members.
+    /// Sets the notification bits of a database, which must exist, and of those of `others` that
+    /// the client may write. Waits for the live members.
     pub(crate) async fn set_notifications(
         &self,
         principal: Principal,
@@ -154,6 +155,15 @@ impl Databases {
             Action::new("keyspace.alter", Right::Manage).on_target(target).on("maxmemory")
         };
         let action = alter(database);
+        // The client would take the settings for granted in every database that it uses.
+        let admin = Admin::new(Arc::clone(&self.node), principal.clone());
+        let view = self.node.view();
+        for other in others {
+            let write = Action::new("keyspace.alter", Right::Write).on_target(*other);
+            if principal.may(write) && !view.catalog.has_cache_settings(other.storage(), settings) {
+                admin.authorize(alter(*other))?;
+            }
+        }
         let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
         let actions: Vec<_> = allowed.clone().map(alter).chain([action]).collect();
         let change = KeyspaceChange::SetDefaults {
@@ -162,7 +172,6 @@ impl Databases {
             notifications: None,
             cache: settings,
         };
-        let admin = Admin::new(Arc::clone(&self.node), principal);
         let proposal = Proposal::new(ClusterChange::Keyspace(change), admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
         Ok(())
