@@ -53,6 +53,12 @@ pub trait Host: Send + Sync {
 
     fn resources(&self) -> Resources;
 
+    /// An estimate of the space that a keyspace takes in this node's store, some seconds old.
+    /// `None` if the keyspace is new or missing, or if the engine cannot tell.
+    fn stored_bytes(&self, _keyspace: &str) -> Option<u64> {
+        None
+    }
+
     /// The number of connections that the protocol's ports have rejected.
     fn rejected_connections(&self) -> u64;
 
@@ -188,7 +194,7 @@ pub trait Principal: Send + Sync {
     fn admit_flush(&self, target: Target) -> BoxFuture<'_, Result<(), Failure>>;
 
     /// Sets the notification bits of a keyspace that exists, and waits for the live members. They
-    /// also become the default for those of `others` that the client may write.
+    /// also apply to those of `others` that the client may write, which need not exist yet.
     fn set_notifications(
         &self,
         target: Target,
@@ -197,7 +203,8 @@ pub trait Principal: Send + Sync {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>>;
 
-    /// The same for cache settings, which need the right to alter a keyspace.
+    /// The same for cache settings, which need the right to alter a keyspace. Fails without effect
+    /// if one of `others` that the client may write or alter would keep a different setting.
     fn set_cache(
         &self,
         target: Target,

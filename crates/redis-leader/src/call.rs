@@ -188,6 +188,21 @@ pub struct Stamp {
     /// so that a later delete of the key can be recognised.
     #[prost(fixed64, tag = "3")]
     pub version: u64,
+    /// The storage id of the database at that time, which a flush replaces. `None` if the database
+    /// did not exist, or if the stamp has passed through a node of an earlier release.
+    #[prost(uint32, optional, tag = "4")]
+    pub storage_id: Option<u32>,
+    /// Whether the database did not exist at that time.
+    #[prost(bool, tag = "5")]
+    pub precedes_database: bool,
+}
+
+impl Stamp {
+    /// Whether the database is known to have existed when the stamp was taken.
+    #[must_use]
+    pub fn has_seen_database(&self) -> bool {
+        self.exists || self.storage_id.is_some()
+    }
 }
 
 #[derive(Clone, Message)]

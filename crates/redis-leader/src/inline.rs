@@ -112,7 +112,8 @@ pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     for (key, row) in &evaluated.writes {
         match row {
             Some(row) => rows.put(key, Row::clone(row)),
-            None => rows.delete(key),
+            // The unit may have created the key first, which `WATCH` must notice.
+            None => rows.delete_and_log(key),
         }
     }
     for ((id, number), page) in &evaluated.pages {

@@ -68,7 +68,7 @@ impl Procedure for CallProcedure {
         };
         let mut progress = match self.progress.take() {
             Some(progress) if is_valid(&progress) => progress,
-            earlier => match self.check(rows)? {
+            earlier => match self.check(rows, &input)? {
                 Some(output) => return Ok(output.encode_to_vec().into()),
                 None => self.begin(rows, input, earlier.map(|earlier| earlier.scope)),
             },
@@ -118,7 +118,11 @@ impl CallProcedure {
 
     /// Returns the output if the call ends before any command runs: a script is unknown, a watched
     /// key has changed, or the call has no commands, as for `WATCH`.
-    fn check(&self, rows: &mut Transaction<'_>) -> Result<Option<Output>, Miss> {
+    fn check(
+        &self,
+        rows: &mut Transaction<'_>,
+        input: &ProcedureInput,
+    ) -> Result<Option<Output>, Miss> {
         if self
             .steps
             .iter()
@@ -133,12 +137,13 @@ impl CallProcedure {
         }
         let no_replies = || Output::from(Verdict::Replies(encode_replies(Vec::new())));
         if self.call.mode() == Mode::Watch {
-            let stamps = watch::stamp(&self.call.watched, rows)?;
+            let stamps = watch::stamp(&self.call.watched, rows, input)?;
             return Ok(Some(Output { stamps, ..no_replies() }));
         }
         // The commands run in the same read epoch as this check, so no other write can come between
         // the check and the commands.
-        if watch::is_broken(&self.call.watched, rows)? && !self.leader.omits(Mutant::SkipWatchCheck)
+        if watch::is_broken(&self.call.watched, rows, input)?
+            && !self.leader.omits(Mutant::SkipWatchCheck)
         {
             return Ok(Some(Verdict::WatchBroken(()).into()));
         }

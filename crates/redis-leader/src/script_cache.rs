@@ -61,6 +61,11 @@ impl ScriptCache {
         self.0.run_pending_tasks();
     }
 
+    /// The memory that counts towards the capacity.
+    pub fn bytes(&self) -> u64 {
+        self.0.weighted_size()
+    }
+
     pub fn count(&self, storage: Storage) -> usize {
         self.0.iter().filter(|(_, cached)| cached.storage == storage).count()
     }

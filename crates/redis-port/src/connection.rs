@@ -21,11 +21,10 @@ use kvorum_frontend::memory::{Grant, STUCK_TIMEOUT};
 use kvorum_frontend::socket::Socket;
 use kvorum_redis::Error;
 use kvorum_redis::pipeline::Pipeline;
-use kvorum_redis_leader::Resolved;
 use tokio::time::Sleep;
 
 use crate::db::JobResult;
-use crate::dispatch::{Dispatcher, Local};
+use crate::dispatch::{Dispatcher, Item, Local};
 use crate::fault::STOPPING;
 use crate::server::{Buffers, Server};
 use crate::settings::RedisPort;
@@ -88,7 +87,7 @@ struct Connection {
     input: Input,
     output: Output,
     dispatcher: Dispatcher,
-    pipeline: Pipeline<Resolved>,
+    pipeline: Pipeline<Item>,
     /// A command that waits until all earlier ones are answered. Nothing behind it is parsed,
     /// because it may change what later commands mean.
     local: Option<Local>,
@@ -166,6 +165,7 @@ impl Connection {
         }
         self.attach_messages();
         let has_written = self.output.write(&mut self.socket, cx);
+        self.dispatcher.counters().count_output(self.output.take_sent_bytes());
         if has_written {
             self.written_at = now;
         }
@@ -193,6 +193,7 @@ impl Connection {
         let wanted = usage.readable_bytes(self.guard.is_waiting());
         let before = self.input.ahead_bytes();
         let bytes = self.input.read(&mut self.socket, cx, wanted);
+        self.dispatcher.counters().count_input(bytes);
         self.guard.record_read(bytes, &self.socket, self.input.is_at_end());
         self.input.ahead_bytes() > before
     }
@@ -271,6 +272,7 @@ impl Connection {
             self.dispatcher
                 .remote
                 .log_disconnect("its requests and unread replies hold too much memory");
+            self.dispatcher.counters().count_closed_for_memory();
             let error = usage.error();
             self.input.discard();
             self.local = Some(Local::Reply(error.clone().into()));

@@ -2,6 +2,8 @@
 //! those on data, `server` those about the node, and this module those about the connection.
 
 mod auth;
+mod cached_reads;
+mod item;
 mod lane;
 mod local;
 mod placement;
@@ -35,9 +37,11 @@ use crate::route::runs_in_group;
 use crate::server::{Client, Server, info, slow_log};
 use crate::settings::RedisPort;
 use crate::shared::client::Piece;
-use crate::usage::SENTINEL;
 use crate::usage::counting::{operation, operation_of, outcome};
+use crate::usage::{RedisCounters, SENTINEL};
 use auth::Login;
+use cached_reads::CachedReads;
+pub(crate) use item::Item;
 use lane::Lane;
 use transaction::Transaction;
 
@@ -46,7 +50,7 @@ const MANY_KEYS: usize = 1024;
 /// What a request needs next.
 pub(crate) enum Step {
     /// A place in the pipeline.
-    Data(Access, Resolved),
+    Data(Access, Item),
     /// The replies to all earlier commands.
     Local(Local),
 }
@@ -92,7 +96,8 @@ enum Replying {
 }
 
 /// Only local commands and `EXEC` change the state, and they run alone. So it is the same when a
-/// command starts as when it was classified.
+/// command starts as when it was classified. Only `MULTI` and `CLIENT CACHING` may [run
+/// ahead](cached_reads), since the commands in the pipeline do not depend on them.
 pub(crate) struct Dispatcher {
     server: Arc<Server>,
     pub(crate) client: Client,
@@ -117,6 +122,11 @@ pub(crate) struct Dispatcher {
     claim: Option<Arc<Claim>>,
     has_quit: bool,
     tracked: Option<Box<tracking::Tracked>>,
+    cached_reads: Option<CachedReads>,
+    /// Whether a shared call has not run the next cached read, which thus needs a job of its own.
+    reads_alone: bool,
+    /// The running batch, if it consists of replies that are known already.
+    finished_without_job: Option<u64>,
     /// `CLIENT NO-TOUCH`.
     is_no_use: bool,
     replying: Replying,
@@ -154,6 +164,9 @@ impl Dispatcher {
             claim: None,
             has_quit: false,
             tracked: None,
+            cached_reads: None,
+            reads_alone: false,
+            finished_without_job: None,
             is_no_use: false,
             replying: Replying::On,
             placement: None,
@@ -164,7 +177,11 @@ impl Dispatcher {
 
     pub(crate) fn classify(&mut self, request: Request) -> Step {
         let step = self.check(request);
-        if self.tracked.is_some() { self.apply_exception(step) } else { step }
+        if self.tracked.is_none() {
+            return step;
+        }
+        let step = self.apply_exception(step);
+        self.run_ahead(step)
     }
 
     /// Checks a request in the order that Redis does, and queues it if a transaction is open.
@@ -250,9 +267,9 @@ impl Dispatcher {
             _ if self.queueing.is_some() => Step::Local(Local::Command(Resolved { command, args })),
             // After a conversion, the pipeline knows the same key by another name.
             Some(_) if self.placement.replace(placement).is_some_and(|last| last != placement) => {
-                Step::Data(Access::Alone, Resolved { command, args })
+                Step::Data(Access::Alone, Item::Command(Resolved { command, args }))
             }
-            Some(access) => Step::Data(access, Resolved { command, args }),
+            Some(access) => Step::Data(access, Item::Command(Resolved { command, args })),
             None => Step::Local(Local::Command(Resolved { command, args })),
         }
     }
@@ -265,7 +282,7 @@ impl Dispatcher {
                 let step = self.exec(Resolved { command, args });
                 self.apply_exception(step)
             }
-            "select" | "client|tracking" => {
+            "client|tracking" => {
                 let reply = self.answer(command, &args).into();
                 return self.reply_when_covered(reply);
             }
@@ -289,20 +306,38 @@ impl Dispatcher {
     }
 
     /// Makes a batch a job, which sends its requests in the next [`poll`](Self::poll).
-    pub(crate) fn start(&mut self, batch: Batch<Resolved>) {
-        let Batch { id, key, mut commands, .. } = batch;
-        let job = match (key.map(Lane::of_key), &mut self.executing) {
+    pub(crate) fn start(&mut self, batch: Batch<Item>) {
+        let Batch { id, key, commands: items, .. } = batch;
+        let lane = key.map(Lane::of_key);
+        if matches!(lane, Some(Lane::CachedReads)) {
+            return self.start_cached_reads(id, items);
+        }
+        let is_excepted = matches!(items[..], [Item::Excepted(_)]);
+        let mut commands: Vec<_> = items.into_iter().map(Item::into_command).collect();
+        let job = match (lane, &mut self.executing) {
+            (Some(Lane::CachedReads), _) => unreachable!("that lane has no ordinary commands"),
             (Some(Lane::Channels), _) => Job::Publish { db: self.database, commands },
             (Some(Lane::Group { db, .. }), _) => Job::Group { db, commands },
             (Some(Lane::Key { db, key }), _) => Job::Key { db, key, commands },
             (None, Some(transaction)) => transaction.take_job(commands.swap_remove(0)),
             (None, None) => Job::Command { db: self.database, command: commands.swap_remove(0) },
         };
-        if (self.tracked.is_some() || self.is_no_use) && self.update_cache_mode() {
+        self.start_job(id, job, is_excepted);
+    }
+
+    /// `is_excepted` is whether `CLIENT CACHING` applies to the job.
+    fn start_job(&mut self, id: u64, job: Job, is_excepted: bool) {
+        if (self.tracked.is_some() || self.is_no_use) && self.update_cache_mode(is_excepted) {
             self.note_unfollowed(&job);
         }
-        let blocks = |Resolved { command, args }: &Resolved| command.blocking(args).is_some();
-        self.is_blocking = matches!(&job, Job::Command { command, .. } if blocks(command));
+        let blocking = match &job {
+            Job::Command { command: Resolved { command, args }, .. } => command.blocking(args),
+            _ => None,
+        };
+        self.is_blocking = blocking.is_some();
+        if let Some(blocking) = blocking {
+            self.client.set_has_timeout(blocking.timeout.is_some());
+        }
         self.login.as_mut().expect("a data command follows a login").jobs.start(
             id,
             job,
@@ -320,6 +355,10 @@ impl Dispatcher {
         }
     }
 
+    pub(crate) fn counters(&self) -> &RedisCounters {
+        self.server.counters()
+    }
+
     /// Counts the refusals in a reply. Every reply passes here once, on its way to the client.
     pub(crate) fn count_refusals(&self, reply: &Reply) {
         self.server.counters().count_refusals(reply);
@@ -327,6 +366,9 @@ impl Dispatcher {
 
     /// Advances the running batches, and adds those that have finished to `finished`.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, JobResult)>) {
+        if let Some(id) = self.finished_without_job.take() {
+            finished.push((id, JobResult::Replies(Vec::new())));
+        }
         if let Some(login) = &mut self.login {
             login.jobs.poll(cx, finished);
         }
@@ -344,14 +386,19 @@ impl Dispatcher {
     }
 
     /// The replies to the commands of a batch, and the commands that have yet to run.
-    pub(crate) fn replies(&mut self, result: JobResult) -> (Vec<Reply>, Vec<Resolved>) {
+    pub(crate) fn replies(&mut self, result: JobResult) -> (Vec<Reply>, Vec<Item>) {
+        if let Some(cached_reads) = self.cached_reads.take() {
+            return self.finish_cached_reads(cached_reads, result);
+        }
         if std::mem::take(&mut self.is_blocking)
             && let Some(error) = self.login.as_ref().and_then(|login| login.jobs.hang_up())
         {
             self.hang_up = Some(error.clone());
         }
         let replies = match (result, self.executing.take()) {
-            (JobResult::Suspended(replies, rest), _) => return (replies, rest),
+            (JobResult::Suspended(replies, rest), _) => {
+                return (replies, rest.into_iter().map(Item::Command).collect());
+            }
             (JobResult::Aborted(reply), _) => vec![reply],
             (JobResult::Replies(replies), Some(queued)) => vec![self.complete(queued, replies)],
             (JobResult::Replies(replies), None) => replies,
@@ -374,6 +421,8 @@ impl Dispatcher {
     /// Drops the running commands, whose client has given up. They get no replies.
     pub(crate) fn abandon_running(&mut self) {
         self.is_blocking = false;
+        self.cached_reads = None;
+        self.finished_without_job = None;
         self.drop_jobs();
         self.on_abandoned();
     }

@@ -24,7 +24,7 @@ use crate::fault::refusal_error;
 use crate::keyless::pubsub;
 use crate::shared::caching::Caching;
 use crate::shared::client::{ClientState, Piece};
-use crate::{by_key, route, transaction};
+use crate::{by_group, by_key, route, transaction};
 use running::Running;
 
 pub(crate) enum Job {
@@ -32,6 +32,8 @@ pub(crate) enum Job {
     Key { db: u8, key: Bytes, commands: Vec<Resolved> },
     /// Commands within one group of a database with journals.
     Group { db: u8, commands: Vec<Resolved> },
+    /// Reads in one group, which form transactions of these lengths. The first ones run.
+    Reads { db: u8, commands: Vec<Resolved>, lengths: Vec<usize> },
     /// `PUBLISH` and `SPUBLISH`.
     Publish { db: u8, commands: Vec<Resolved> },
     /// Any data command, or `WATCH`.
@@ -46,6 +48,7 @@ impl Job {
         match self {
             Self::Key { db, commands, .. }
             | Self::Group { db, commands }
+            | Self::Reads { db, commands, .. }
             | Self::Publish { db, commands } => {
                 commands.iter().map(|command| (*db, command)).collect()
             }
@@ -116,6 +119,10 @@ impl Jobs {
                     Err(pipeline) => self.start_alone(index, pipeline),
                 };
             }
+            Job::Reads { db, commands, lengths } => Box::pin(async move {
+                let db = Db::new(&client, db);
+                (index, by_group::transaction::read_together(db, commands, &lengths).await)
+            }),
             Job::Publish { db, commands } => Box::pin(async move {
                 (index, pubsub::run_pipelined(Db::new(&client, db).in_job(id), commands).await)
             }),

@@ -46,6 +46,7 @@ pub(crate) struct Server {
     pub(crate) discovery: Arc<Discovery>,
     pub(crate) shard: usize,
     clients: Arc<Registry>,
+    survey: Arc<info::CachedSurvey>,
     started: Now,
 }
 
@@ -60,6 +61,7 @@ impl Server {
             shared,
             shard: 0,
             clients: Arc::default(),
+            survey: Arc::default(),
         };
         (0..first.host.facts().shards)
             .map(|shard| Arc::new(Self { shard, ..first.clone() }))

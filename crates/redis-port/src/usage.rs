@@ -3,11 +3,14 @@
 pub(crate) mod counting;
 mod incompatibility;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvorum_redis::{Command, Reason, Reply};
+use kvorum_frontend::lock;
+use kvorum_redis::{Command, Error, Reason, Reply};
 
 pub(crate) use incompatibility::Incompatibility;
 
@@ -19,6 +22,10 @@ const UNKNOWN: &str = "unknown";
 /// Libraries probe a server with it and expect the error, so alerts must be able to leave it out.
 pub(crate) const SENTINEL: &str = "sentinel";
 
+/// Scripts can invent error codes. Beyond these limits, an error counts only towards the total.
+const MAX_ERROR_CODES: usize = 128;
+const MAX_ERROR_CODE_BYTES: usize = 32;
+
 #[derive(Debug)]
 pub(crate) struct RedisUsage {
     address: SocketAddr,
@@ -27,7 +34,7 @@ pub(crate) struct RedisUsage {
     /// Ids start at a random number. Behind a load balancer, the id of a connection to another node
     /// would otherwise name a stranger. They stay exact in a floating-point number.
     first_id: u64,
-    commands_per_second: AtomicU64,
+    rates: Mutex<Rates>,
     /// Each shard thread has its own, so that counting a command contends with no other thread.
     shards: Vec<RedisCounters>,
 }
@@ -46,6 +53,33 @@ pub(crate) struct RedisCounters {
     hits: AtomicU64,
     misses: AtomicU64,
     incompatibilities: [AtomicU64; incompatibility::ALL.len()],
+    input: TrafficCounters,
+    output: TrafficCounters,
+    errors: AtomicU64,
+    errors_by_code: Mutex<BTreeMap<String, u64>>,
+    closed_for_memory: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct TrafficCounters {
+    bytes: AtomicU64,
+    transfers: AtomicU64,
+}
+
+/// What the connections have read or written, without the overhead of TLS.
+#[derive(Clone, Copy)]
+pub(crate) struct Traffic {
+    pub(crate) bytes: u64,
+    /// How often a connection has moved any bytes.
+    pub(crate) transfers: u64,
+}
+
+/// The amounts of the last second.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Rates {
+    pub(crate) commands: u64,
+    pub(crate) input_bytes: u64,
+    pub(crate) output_bytes: u64,
 }
 
 /// A line of `INFO commandstats`.
@@ -75,7 +109,7 @@ impl RedisUsage {
             open: AtomicU64::new(0),
             accepted: AtomicU64::new(0),
             first_id: (kvorum_frontend::random() >> 44 << 32) + 1,
-            commands_per_second: AtomicU64::new(0),
+            rates: Mutex::default(),
             shards: (0..shards).map(|_| RedisCounters::default()).collect(),
         }
     }
@@ -107,18 +141,55 @@ impl RedisUsage {
         self.accepted.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn commands_per_second(&self) -> u64 {
-        self.commands_per_second.load(Ordering::Relaxed)
+    pub(crate) fn rates(&self) -> Rates {
+        *lock(&self.rates)
     }
 
-    /// Keeps that figure up to date until the node stops.
+    /// Keeps those up to date until the node stops.
     pub(crate) async fn measure_rate(&self, mut stopped: tokio::sync::watch::Receiver<bool>) {
-        let mut before = 0;
+        let mut before = Rates::default();
         while tokio::time::timeout(Duration::from_secs(1), stopped.changed()).await.is_err() {
-            let total = self.commands().iter().map(|(_, count)| count).sum();
-            self.commands_per_second.store(total - before, Ordering::Relaxed);
+            let total = Rates {
+                commands: self.commands().iter().map(|(_, count)| count).sum(),
+                input_bytes: self.input().bytes,
+                output_bytes: self.output().bytes,
+            };
+            *lock(&self.rates) = Rates {
+                commands: total.commands - before.commands,
+                input_bytes: total.input_bytes - before.input_bytes,
+                output_bytes: total.output_bytes - before.output_bytes,
+            };
             before = total;
         }
+    }
+
+    pub(crate) fn input(&self) -> Traffic {
+        self.traffic(|shard| &shard.input)
+    }
+
+    pub(crate) fn output(&self) -> Traffic {
+        self.traffic(|shard| &shard.output)
+    }
+
+    /// The number of error replies, including those among the results of transactions.
+    pub(crate) fn errors(&self) -> u64 {
+        self.sum(|shard| &shard.errors)
+    }
+
+    /// The same by their first word, such as `WRONGTYPE`.
+    pub(crate) fn errors_by_code(&self) -> BTreeMap<String, u64> {
+        let mut totals = BTreeMap::new();
+        for shard in &self.shards {
+            for (code, count) in lock(&shard.errors_by_code).iter() {
+                *totals.entry(code.clone()).or_default() += count;
+            }
+        }
+        totals
+    }
+
+    /// The number of connections that were closed because they held too much memory.
+    pub(crate) fn closed_for_memory(&self) -> u64 {
+        self.sum(|shard| &shard.closed_for_memory)
     }
 
     /// The commands that were received, the most frequent first.
@@ -158,6 +229,13 @@ impl RedisUsage {
 
     fn sum(&self, counter: impl Fn(&RedisCounters) -> &AtomicU64) -> u64 {
         self.shards.iter().map(|shard| counter(shard).load(Ordering::Relaxed)).sum()
+    }
+
+    fn traffic(&self, counters: fn(&RedisCounters) -> &TrafficCounters) -> Traffic {
+        Traffic {
+            bytes: self.sum(|shard| &counters(shard).bytes),
+            transfers: self.sum(|shard| &counters(shard).transfers),
+        }
     }
 
     fn totals(&self, counts: fn(&RedisCounters) -> &Counts) -> Vec<(&'static str, u64)> {
@@ -202,7 +280,20 @@ impl RedisCounters {
         add(&self.incompatibilities[index.expect("every kind is listed")], 1);
     }
 
-    /// Counts the refusals in a reply, including those among the results of a transaction.
+    pub(crate) fn count_input(&self, bytes: usize) {
+        self.input.count(bytes);
+    }
+
+    pub(crate) fn count_output(&self, bytes: usize) {
+        self.output.count(bytes);
+    }
+
+    pub(crate) fn count_closed_for_memory(&self) {
+        add(&self.closed_for_memory, 1);
+    }
+
+    /// Counts the errors and refusals in a reply, including those among the results of a
+    /// transaction.
     pub(crate) fn count_refusals(&self, reply: &Reply) {
         match reply {
             Reply::Array(replies) => {
@@ -211,6 +302,7 @@ impl RedisCounters {
                 }
             }
             Reply::Error(error) => {
+                self.count_error(error);
                 let Some(found) = error.reason().and_then(Incompatibility::of) else { return };
                 self.count_incompatibility(found);
                 if error.reason() == Some(Reason::UnsupportedInScript)
@@ -220,6 +312,29 @@ impl RedisCounters {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn count_error(&self, error: &Error) {
+        add(&self.errors, 1);
+        let code = error.code();
+        let mut by_code = lock(&self.errors_by_code);
+        // The code becomes a part of a field's name in `INFO`, which it must not break.
+        let is_name = (1..=MAX_ERROR_CODE_BYTES).contains(&code.len())
+            && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+        if let Some(count) = by_code.get_mut(code) {
+            *count += 1;
+        } else if is_name && by_code.len() < MAX_ERROR_CODES {
+            by_code.insert(code.to_owned(), 1);
+        }
+    }
+}
+
+impl TrafficCounters {
+    fn count(&self, bytes: usize) {
+        if bytes > 0 {
+            add(&self.bytes, bytes as u64);
+            add(&self.transfers, 1);
         }
     }
 }
@@ -261,5 +376,18 @@ mod tests {
         }
         assert_eq!(usage.commands(), [("set", 2), ("get", 1), ("unknown", 1)]);
         assert_eq!(usage.unsupported(), []);
+    }
+
+    #[test]
+    fn scripts_cannot_fill_the_statistics_with_invented_error_codes() {
+        let usage = RedisUsage::new(([127, 0, 0, 1], 6379).into(), 1);
+        let invented = (0..1000).map(|number| format!("CODE{number} failed"));
+        for text in ["role:slave".to_owned(), "ERR one".to_owned()].into_iter().chain(invented) {
+            usage.of_shard(0).count_refusals(&Error::new(text).into());
+        }
+        usage.of_shard(0).count_refusals(&Error::fixed("ERR two").into());
+        let by_code = usage.errors_by_code();
+        assert_eq!((usage.errors(), by_code.len(), by_code["ERR"]), (1003, MAX_ERROR_CODES, 2));
+        assert!(!by_code.contains_key("role:slave"));
     }
 }

@@ -113,6 +113,9 @@ pub struct Settings {
     pub measures_growth: bool,
     /// Whether [`Effects::reads`] is filled.
     pub notes_reads: bool,
+    /// Whether a command that may write or publish is interrupted as
+    /// [unavailable](Interruption::Unavailable), for a caller that cannot store effects yet.
+    pub stops_at_writes: bool,
 }
 
 impl Settings {
@@ -127,6 +130,7 @@ impl Settings {
             is_resumed: false,
             measures_growth: false,
             notes_reads: false,
+            stops_at_writes: false,
         }
     }
 }
@@ -211,6 +215,11 @@ impl<'a> Database<'a> {
         args: &[Bytes],
         budget: &mut Budget,
     ) -> Result<Reply, Interruption> {
+        if self.settings.stops_at_writes
+            && (command.is_write() || command.has(Attribute::Publishes))
+        {
+            return Err(Interruption::Unavailable);
+        }
         let cannot_fail = command.has(Attribute::PerKey) && !command.needs_space();
         let result = if cannot_fail && args.len() > 1 + KEYS_PER_PART {
             self.execute_in_parts(command, args, budget)

@@ -31,7 +31,7 @@ fn a_cache_stays_within_its_limit_and_spares_a_queue_through_a_failover() {
     let mut subscriber = connect(cluster.node("n2"), 0);
     subscriber
         .pipeline(&["CONFIG SET notify-keyspace-events Ee", "SUBSCRIBE __keyevent@0__:evicted"]);
-    client.run("CONFIG SET maxmemory-policy allkeys-lfu").assert_error("allkeys-lru");
+    client.run("CONFIG SET maxmemory-policy newest").assert_error("allkeys-lru");
     assert_eq!(client.run("CONFIG SET maxmemory 100k maxmemory-policy volatile-lru"), Value::ok());
     assert!(subscriber.read().items()[2].text().starts_with("key:"));
 
@@ -57,6 +57,48 @@ fn a_cache_stays_within_its_limit_and_spares_a_queue_through_a_failover() {
     let mut later = connect(cluster.node(survivor), 5);
     fill(&mut later, 0..1, "");
     assert_eq!(info(&mut later, "maxmemory"), 100_000, "the limit is the default of all databases");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_last_config_set_holds_for_all_databases_or_names_what_overrides_it() {
+    let cluster = start(1, &[]);
+    let [mut operator, mut application] = [0, 1].map(|number| connect(cluster.node("n1"), number));
+    let policy = |client: &mut Raw| {
+        let text = client.run("INFO memory").text();
+        text.lines().find_map(|line| line.strip_prefix("maxmemory_policy:")).unwrap().to_owned()
+    };
+    for (asked, nearest) in [
+        ("volatile-lfu", "volatile-lru"),
+        ("allkeys-lfu", "allkeys-lru"),
+        ("volatile-ttl", "volatile-lru"),
+        ("allkeys-random", "allkeys-lru"),
+        ("volatile-random", "volatile-lru"),
+    ] {
+        assert_eq!(application.run(&format!("CONFIG SET maxmemory-policy {asked}")), Value::ok());
+        assert_eq!(policy(&mut operator), nearest);
+    }
+    let cache = "CONFIG SET maxmemory 50k maxmemory-policy allkeys-lru";
+    let off = "CONFIG SET maxmemory 0 maxmemory-policy noeviction";
+    assert_eq!([application.run(cache), operator.run(off)], [Value::ok(), Value::ok()]);
+    assert_eq!(policy(&mut application), "noeviction");
+    fill(&mut application, 0..200, "");
+    assert_eq!(application.run("DBSIZE"), Value::Integer(200));
+
+    cluster.run("n1", &words("keyspace alter db1 --eviction none"));
+    operator.run(cache).assert_error("kvctl keyspace alter db1 --eviction");
+    assert_eq!(info(&mut operator, "maxmemory"), 0, "a refusal changes nothing");
+    assert_eq!(operator.run(off), Value::ok());
+    assert_eq!(application.run(cache), Value::ok());
+    wait_until_within(&mut application, 50_000);
+    assert!(info(&mut application, "kvorum_data_size") <= 50_000);
+    assert!(info(&mut application, "kvorum_process_memory") > 1 << 20);
+
+    // This user's jobs in db1 would still be evicted.
+    cluster.run("n1", &words("user create root --admin"));
+    let token = cluster.run("n1", &words("user create shop --manage db0 --write db0 --write db1"));
+    assert_eq!(operator.call(&["AUTH", token.trim()]), Value::ok());
+    operator.run(off).assert_error("db1");
 }
 
 #[test]

@@ -99,13 +99,20 @@ fn clients_find_the_leader_and_then_its_successor() {
     let successor = cluster.nodes.iter().find(|node| node.redis == new).unwrap();
     let mut client = Raw::connect(cluster.nodes[survivor].redis_cluster());
     let slots = client.run("CLUSTER SLOTS");
-    let [Value::Integer(0), Value::Integer(16383), owner, _replica] = slots.items()[0].items()
+    let [Value::Integer(0), Value::Integer(16383), owner, replica] = slots.items()[0].items()
     else {
         panic!("{slots:?}")
     };
     assert!(successor.redis_cluster().ends_with(&format!(":{}", owner.items()[1].integer())));
     assert!(client.run("INFO cluster").text().contains("cluster_enabled:1"));
     client.run("SELECT 1").assert_error("cluster mode");
+    // Lettuce reads from no replica whose offset is 0.
+    let [host, port, ..] = replica.items() else { panic!("{slots:?}") };
+    let mut replica = Raw::connect(&format!("{}:{}", host.text(), port.integer()));
+    let info = wait_for("the replica knows its role", || {
+        Some(replica.run("INFO replication").text()).filter(|info| info.contains("role:slave"))
+    });
+    assert!(!info.contains("master_repl_offset:0"), "{info}");
 }
 
 #[cfg(feature = "slow")]

@@ -10,6 +10,8 @@ mod commands;
 mod messages;
 #[cfg(feature = "slow")]
 mod moves;
+#[cfg(feature = "slow")]
+mod watch;
 
 use super::harness::{Raw, Value, words};
 use super::server::fields;

@@ -22,7 +22,59 @@ const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; C
     CONFIG GET maxmemory-pol?cy; CONFIG GET notify-*; CONFIG GET; INFO nope; INFO cluster;
     WAIT 0 0; WAIT x 0; WAIT 0 x; WAIT 0 -1; ROLE; CLUSTER NODES; CLUSTER INFO;
     SENTINEL MASTERS; SLOWLOG GET 0; SLOWLOG GET -2; SLOWLOG GET 1 2; SLOWLOG RESET; LATENCY LATEST;
-    LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST";
+    LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST;
+    CLIENT TRACKING ON; CLIENT TRACKING ON OPTIN; CLIENT TRACKING ON OPTOUT; CLIENT TRACKING ON;
+    CLIENT TRACKING ON OPTOUT; CLIENT TRACKING ON BCAST; CLIENT TRACKINGINFO; CLIENT TRACKING OFF;
+    CLIENT TRACKING ON BCAST OPTIN; CLIENT TRACKING ON OPTIN OPTOUT";
+
+/// The fields of Redis that would have to be invented, by their beginnings: those about its build,
+/// allocator, event loop and Lua VM, and about work that a node does in another way.
+#[cfg(feature = "slow")]
+const NO_MEANING: &str = "redis_git_ redis_build_id atomicvar_api gcc_version lru_clock config_file
+    listener0 cluster_connections used_memory_overhead used_memory_startup used_memory_dataset
+    allocator_ used_memory_lua used_memory_vm_eval used_memory_vm_total rss_overhead_ mem_fragm
+    mem_not_counted mem_cluster_links mem_aof_buffer mem_allocator lazyfree total_net_repl_
+    instantaneous_input_repl instantaneous_output_repl expired_stale expired_time_cap expire_cycle
+    total_eviction_ current_eviction_ dump_payload reply_buffer_ eventloop_ instantaneous_eventloop
+    used_cpu_sys_main used_cpu_user_main";
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn info_has_the_fields_of_redis_with_true_values() {
+    let real = RedisServer::start();
+    let cluster = start(1, &[]);
+    let address = &cluster.node("n1").redis;
+    let mut client = Raw::connect(address);
+    let info = |client: &mut Raw| {
+        let text = client.run("INFO").text();
+        let pairs = text.lines().filter_map(|line| line.split_once(':'));
+        BTreeMap::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
+    };
+    let before = info(&mut client);
+    let theirs = info(&mut Raw::connect(&real.address));
+    let has_meaning =
+        |name: &&String| !NO_MEANING.split_whitespace().any(|start| name.starts_with(start));
+    let missing: Vec<_> =
+        theirs.keys().filter(has_meaning).filter(|name| !before.contains_key(*name)).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+    // Redisson decodes the events of its maps by this field, and by the width of `L` in Lua.
+    assert_eq!(before["os"], theirs["os"]);
+    let width = client.call(&["EVAL", "return #struct.pack('L', 1)", "0"]).integer();
+    assert_eq!((8 * width).to_string(), before["arch_bits"]);
+
+    client.pipeline(&[format!("SET k {}", "x".repeat(50_000)), "GET k".into(), "LLEN k".into()]);
+    let mut blocked = Raw::connect(address);
+    blocked.send(&["BLPOP", "a", "b", "1000"]);
+    let after = wait_for("a client is blocked", || {
+        Some(info(&mut client)).filter(|info| info["clients_in_timeout_table"] == "1")
+    });
+    let growth =
+        |name: &str| after[name].parse::<u64>().unwrap() - before[name].parse::<u64>().unwrap();
+    assert!(growth("total_net_input_bytes") > 50_000 && growth("total_net_output_bytes") > 50_000);
+    assert_eq!([growth("total_error_replies"), growth("total_blocking_keys")], [1, 2]);
+    assert_eq!(after["errorstat_WRONGTYPE"], "count=1");
+}
 
 #[cfg(feature = "slow")]
 #[test]

@@ -123,6 +123,8 @@ pub struct ProcedureInput {
     pub max_value_bytes: usize,
     /// Its notification settings, which the node does not interpret.
     pub notifications: u32,
+    /// Its id, which is also its storage id until the first truncation or conversion.
+    pub keyspace: KeyspaceId,
     /// The storage id of the journal.
     pub storage_id: KeyspaceId,
     /// Its partition.

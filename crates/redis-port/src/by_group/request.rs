@@ -10,7 +10,7 @@ use kvorum_frontend::{ApiRequest, RequestKind, Right, lock, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
-use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
+use kvorum_redis::{Attribute, Error, Exhausted, Interruption, Reason, Reply};
 use kvorum_redis_leader::call::{
     GroupCall, LargeString, Mode, Output, Stamp, Verdict, Words, decode_replies,
 };
@@ -79,6 +79,8 @@ pub(crate) async fn run(
     };
     let cache_mode = lock(&db.client.caching).mode.clone();
     let writes = steps.iter().any(|step| step.command.is_write());
+    // Whether a script writes shows only when it runs.
+    let mut creates = steps.iter().any(|step| step.command.is_write() && step.script.is_none());
     let mut call = GroupCall {
         database: db.database.number().into(),
         mode: mode.into(),
@@ -129,14 +131,28 @@ pub(crate) async fn run(
             call.sender = Some(db.client.sender());
         }
         let own_write = if writes { cache_mode.begin_write() } else { None };
-        let result = send(db, steps, &call, charged, needed, &retry).await;
+        let result = match is_present(db, writes, creates, &retry).await {
+            Ok(true) => send(db, steps, &call, charged, needed, &retry).await,
+            Ok(false) => db.admit(Right::Read).map(|()| Sent::NoDatabase),
+            Err(fault) => Err(fault),
+        };
         drop(permit);
         let output = match result {
             Ok(Sent::Ran(output)) => output,
-            Ok(Sent::NoDatabase) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
+            Ok(Sent::NoDatabase) if watched.iter().any(Stamp::has_seen_database) => {
+                return Ok(None);
+            }
             Ok(Sent::NoDatabase) => {
+                let Some(replies) = Box::pin(run_on_nothing(db, steps, mode)).await? else {
+                    creates = true;
+                    retry = db.patient().retry();
+                    continue;
+                };
                 note_footprint(db, steps, None, None);
-                return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some);
+                for stamp in watched {
+                    stamp.precedes_database = true;
+                }
+                return Ok(Some(replies));
             }
             // Deleting or counting keys does not need their values in memory together.
             Ok(Sent::TooLarge) if !call.loads_on_demand => {
@@ -317,6 +333,22 @@ enum Sent {
     TooLarge,
 }
 
+/// Whether the database exists. If the call `writes`, it is then ready for that.
+async fn is_present(
+    db: Db<'_>,
+    writes: bool,
+    creates: bool,
+    retry: &Retry<'_>,
+) -> Result<bool, Fault> {
+    if !creates && !db.exists(retry).await? {
+        return Ok(false);
+    }
+    if writes {
+        db.open_for_writing(retry).await?;
+    }
+    Ok(true)
+}
+
 /// Makes one request.
 async fn send(
     db: Db<'_>,
@@ -327,11 +359,6 @@ async fn send(
     retry: &Retry<'_>,
 ) -> Result<Sent, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
-    if writes {
-        db.open_for_writing(retry).await?;
-    } else if !db.exists(retry).await? {
-        return db.admit(Right::Read).map(|()| Sent::NoDatabase);
-    }
     // A client that has gone must not take a job.
     if let Some(error) = db.client.ending.get().filter(|_| db.is_blocking) {
         return Err(error.clone().into());
@@ -366,27 +393,34 @@ async fn send(
     Output::decode(updated.output).map(Sent::Ran).map_err(|_| malformed())
 }
 
+/// Runs the first unit in an empty database. Returns `None`, without any effect, if a script tries
+/// to write or to publish, for which the database has to be created.
 async fn run_on_nothing(
     db: Db<'_>,
     steps: &mut [Prepared],
     mode: Mode,
-) -> Result<Vec<Reply>, Fault> {
-    let scope =
-        Scope { settings: Settings::new(db.database.number(), db.context(&[])), slot: None };
-    let leading = Arc::clone(&db.shared().leading);
+) -> Result<Option<Vec<Reply>>, Fault> {
     let unit = if mode == Mode::Pipeline { &steps[..1] } else { &*steps }.to_vec();
+    let mut settings = Settings::new(db.database.number(), db.context(&[]));
+    settings.stops_at_writes = unit.iter().any(|step| step.command.is_write());
+    let scope = Scope { settings, slot: None };
+    let leading = Arc::clone(&db.shared().leading);
     let task =
         move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, &[], scope, tier, &*leading)
         {
-            Ok(evaluated) => Ok(evaluated),
+            Ok(evaluated) => Ok(Some(evaluated)),
             Err(Stop::Refused(error)) => Err(error),
+            Err(Stop::Interrupted(Interruption::Unavailable)) if settings.stops_at_writes => {
+                Ok(None)
+            }
             Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
         };
     let (evaluated, _) = escalate(db, task).await?;
+    let Some(evaluated) = evaluated else { return Ok(None) };
     if let Some(args) = evaluated.resolved.filter(|_| db.is_blocking) {
         steps[0].args = args;
     }
-    Ok(evaluated.replies)
+    Ok(Some(evaluated.replies))
 }
 
 fn decode(replies: &Bytes) -> Result<Vec<Reply>, Fault> {

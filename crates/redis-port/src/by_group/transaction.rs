@@ -6,10 +6,10 @@ use bytes::Bytes;
 use kvorum_frontend::lock;
 use kvorum_redis::{Error, Reason, Reply};
 use kvorum_redis_leader::call::{Mode, Stamp};
-use kvorum_redis_leader::{Database, Prepared, check_key};
+use kvorum_redis_leader::{Database, Prepared, Resolved, check_key};
 
 use crate::by_group::request;
-use crate::db::Db;
+use crate::db::{Db, JobResult};
 use crate::fault::{Fault, malformed};
 use crate::shared::client::GroupWatch;
 
@@ -64,6 +64,42 @@ async fn add(watched: &mut GroupWatch, db: Db<'_>, keys: &[Bytes]) -> Result<(),
         watched.stamps.insert(key.clone(), Stamp { key, ..stamp });
     }
     Ok(())
+}
+
+/// Runs several transactions that only read in one call. `lengths` divides the commands into them.
+///
+/// Returns the replies of those that have run whole, which may be none. If the call has failed, and
+/// another would too, the result is [`JobResult::Aborted`] for all of them.
+pub(crate) async fn read_together(
+    db: Db<'_>,
+    commands: Vec<Resolved>,
+    lengths: &[usize],
+) -> JobResult {
+    assert!(commands.iter().all(|read| !read.command.is_write()), "a read can be repeated");
+    let prepare = |Resolved { command, args }| Prepared { command, args, script: None };
+    let mut steps: Vec<_> = commands.into_iter().map(prepare).collect();
+    let mut result = Ok(None);
+    if db.has_journals() {
+        result = request::run(db, &mut steps, Mode::Pipeline, &mut Vec::new()).await;
+    }
+    let mut replies = match result {
+        // A lone error may be the refusal of the call, and not the result of its first command.
+        Ok(Some(replies)) if !matches!(replies[..], [Reply::Error(_)]) => replies,
+        Ok(_) | Err(Fault::Refused(_)) => Vec::new(),
+        Err(_) if !db.has_journals() => Vec::new(),
+        Err(fault) => return JobResult::Aborted(fault.into()),
+    };
+    // All commands of one call see the same state, but the call may stop after any of them. Drop
+    // the replies of a transaction that it has cut, since the rest would see a later state.
+    let mut complete = 0;
+    for length in lengths {
+        if complete + length > replies.len() {
+            break;
+        }
+        complete += length;
+    }
+    replies.truncate(complete);
+    JobResult::Replies(replies)
 }
 
 /// Consecutive commands of a transaction in one database.

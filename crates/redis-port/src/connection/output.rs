@@ -36,6 +36,8 @@ pub(super) struct Output {
     /// How much of the first chunk has been written.
     written: usize,
     len: usize,
+    /// The bytes of replies and messages that were written and are not counted yet.
+    sent_bytes: usize,
     /// Whether TLS may still hold back some of what was written.
     needs_flush: bool,
     /// The socket takes no more. Commands still run, since a client may send them and close.
@@ -122,6 +124,10 @@ impl Output {
         self.len
     }
 
+    pub(super) fn take_sent_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.sent_bytes)
+    }
+
     pub(super) fn chunks(&self) -> usize {
         self.chunks.len()
     }
@@ -158,6 +164,7 @@ impl Output {
             }
             self.needs_flush = true;
             self.written += bytes;
+            self.sent_bytes += bytes;
             total += bytes;
             let end = match chunk {
                 Chunk::Replies(replies) => replies.len(),

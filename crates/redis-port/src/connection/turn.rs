@@ -6,7 +6,7 @@ use kvorum_redis::resp::Request;
 use kvorum_redis::{Attribute, Error, Reply};
 
 use super::Connection;
-use crate::dispatch::{Local, Step, weight};
+use crate::dispatch::{Item, Local, Step};
 
 /// The number of requests and replies that one poll handles before other tasks get their turn.
 const STEPS_PER_POLL: usize = 256;
@@ -94,9 +94,9 @@ impl Connection {
 
     fn queue(&mut self, step: Step) {
         match step {
-            Step::Data(access, command) => {
-                let bytes = weight(&command.args);
-                self.pipeline.push(access, command, bytes);
+            Step::Data(access, item) => {
+                let bytes = item.bytes();
+                self.pipeline.push(access, item, bytes);
             }
             Step::Local(local) => self.local = Some(local),
         }
@@ -145,8 +145,8 @@ impl Connection {
             turn.steps += 1;
             if let Some(error) = self.refusal() {
                 self.dispatcher.on_abandoned();
-                for command in &batch.commands {
-                    self.dispatcher.on_rejected(&command.args, &error);
+                for args in batch.commands.iter().filter_map(Item::args) {
+                    self.dispatcher.on_rejected(args, &error);
                 }
                 self.pipeline.finish(batch.id, vec![error.into(); batch.commands.len()]);
             } else {

@@ -49,7 +49,7 @@ impl Dispatcher {
             ("client|trackinginfo", _) => return Ok(self.tracking_info()),
             ("client|no-touch", [_, state]) => {
                 self.is_no_use = parse_switch(state)?;
-                self.update_cache_mode();
+                self.update_cache_mode(false);
             }
             ("client|reply", [_, mode]) if mode.eq_ignore_ascii_case(b"skip") => {
                 if self.replying != Replying::Off {

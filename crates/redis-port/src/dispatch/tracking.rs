@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_redis::number::parse_integer;
+use kvorum_redis::pipeline::Access;
 use kvorum_redis::{Attribute, Error, Reply};
 use kvorum_redis_leader::{Database, Resolved};
 
-use super::{Dispatcher, Local, Step};
+use super::cached_reads::Deferred;
+use super::{Dispatcher, Item, Local, Step};
 use crate::jobs::Job;
 use crate::server::invalidations::Destination;
 use crate::settings::has_journals;
@@ -37,9 +39,8 @@ pub(super) struct Tracked {
     tracking: Arc<Tracking>,
     options: Options,
     destination: Destination,
-    /// Whether `CLIENT CACHING` has made an exception of the next command, or of the next job.
+    /// Whether `CLIENT CACHING` has made an exception of the next command.
     excepts_command: bool,
-    excepts_job: bool,
 }
 
 impl Options {
@@ -68,10 +69,52 @@ impl Options {
 
     fn choose(&mut self, scope: Scope) -> Result<(), Error> {
         if ![Scope::AllReads, scope].contains(&self.scope) {
-            return Err(Error::fixed("ERR only one of BCAST, OPTIN and OPTOUT can be used"));
+            return Err(Error::fixed(if [self.scope, scope].contains(&Scope::Prefixes) {
+                "ERR OPTIN and OPTOUT are not compatible with BCAST"
+            } else {
+                "ERR You can't specify both OPTIN mode and OPTOUT mode"
+            }));
         }
         self.scope = scope;
         Ok(())
+    }
+}
+
+impl Scope {
+    /// Whether a connection may change to `next` without turning tracking off, as in Redis.
+    fn check_switch(self, next: Self) -> Result<(), Error> {
+        let mode = match (self, next) {
+            _ if self == next => return Ok(()),
+            (Self::Prefixes, _) | (_, Self::Prefixes) => "BCAST mode on/off",
+            (Self::AllReads, _) | (_, Self::AllReads) => return Ok(()),
+            _ => "OPTIN/OPTOUT mode",
+        };
+        Err(Error::new(format!(
+            "ERR You can't switch {mode} before disabling tracking for this client, and then \
+             re-enabling it with a different mode."
+        )))
+    }
+}
+
+impl Tracked {
+    /// Whether the keys of a read are registered, with or without an exception of `CLIENT CACHING`.
+    fn tracks(&self, is_excepted: bool) -> bool {
+        match self.options.scope {
+            Scope::AllReads => true,
+            Scope::OptIn => is_excepted,
+            Scope::OptOut => !is_excepted,
+            Scope::Prefixes => false,
+        }
+    }
+
+    /// Whether the client may cache the reply to its next command or transaction.
+    pub(super) fn may_cache_next(&self) -> bool {
+        self.options.scope == Scope::Prefixes || self.tracks(self.excepts_command)
+    }
+
+    /// Whether the reads that the client may cache are those with an exception.
+    pub(super) fn is_opt_in(&self) -> bool {
+        self.options.scope == Scope::OptIn
     }
 }
 
@@ -111,25 +154,16 @@ impl Dispatcher {
         }
         let destination = Destination::new(&self.client, options.redirect)?;
         let tracking = match &self.tracked {
-            Some(tracked) if tracked.options.scope == options.scope => {
+            Some(tracked) => {
+                tracked.options.scope.check_switch(options.scope)?;
                 Arc::clone(&tracked.tracking)
-            }
-            Some(_) => {
-                return Err(Error::fixed(
-                    "ERR You can't switch BCAST, OPTIN or OPTOUT now; turn tracking off first",
-                ));
             }
             None => self.server.shared.tracker.start(Box::new(destination.clone())),
         };
         tracking.add_prefixes(&std::mem::take(&mut options.prefixes))?;
         self.client.set_redirect(Some(options.redirect.unwrap_or(0)));
-        self.tracked = Some(Box::new(Tracked {
-            tracking,
-            options,
-            destination,
-            excepts_command: false,
-            excepts_job: false,
-        }));
+        self.tracked =
+            Some(Box::new(Tracked { tracking, options, destination, excepts_command: false }));
         self.update_recipient();
         Ok(())
     }
@@ -137,7 +171,7 @@ impl Dispatcher {
     pub(super) fn end_tracking(&mut self) {
         self.tracked = None;
         self.client.set_redirect(None);
-        self.update_cache_mode();
+        self.update_cache_mode(false);
     }
 
     /// Applies a new login to later invalidations.
@@ -148,27 +182,14 @@ impl Dispatcher {
         tracked.tracking.set_recipient(Box::new(destination));
     }
 
-    /// With `BCAST`, holds a reply back until the selected database's changes are followed.
+    /// With `BCAST`, holds a reply back until the changes of all databases are followed.
     pub(super) fn reply_when_covered(&self, reply: Reply) -> Step {
         let Some(tracking) = self.broadcast() else { return Step::reply(reply) };
-        let covered = tracking.cover(Database::new(self.database));
+        let covered = tracking.cover_all();
         Step::Local(Local::Later(Box::pin(async move {
             covered.await;
             Local::Reply(reply)
         })))
-    }
-
-    /// The same for a `SELECT` in a transaction, which has read before anything was followed.
-    pub(super) fn cover_after_reads(&self) {
-        let Some(tracking) = self.broadcast() else { return };
-        let covered = tracking.cover(Database::new(self.database));
-        let tracking = Arc::downgrade(tracking);
-        tokio::spawn(async move {
-            covered.await;
-            if let Some(tracking) = tracking.upgrade() {
-                tracking.invalidate_all();
-            }
-        });
     }
 
     fn broadcast(&self) -> Option<&Arc<Tracking>> {
@@ -206,10 +227,11 @@ impl Dispatcher {
             }
             _ => is_queueing,
         };
-        let Step::Data(_, command) = step else { return step };
-        // The pipeline is empty after a local command, so this one is the next job.
-        tracked.excepts_job = true;
-        Step::Data(kvorum_redis::pipeline::Access::Alone, command)
+        let Step::Data(_, Item::Command(command)) = step else { return step };
+        if tracked.is_opt_in() && self.is_shareable_read(&command) {
+            return self.defer(Deferred::Read(command));
+        }
+        Step::Data(Access::Alone, Item::Excepted(Box::new(command)))
     }
 
     pub(super) fn drop_exception(&mut self) {
@@ -219,19 +241,13 @@ impl Dispatcher {
     }
 
     /// Tells the next job about the connection's settings, and returns whether the client may
-    /// cache its replies.
-    pub(super) fn update_cache_mode(&mut self) -> bool {
+    /// cache its replies. `is_excepted` is whether `CLIENT CACHING` applies to that job.
+    pub(super) fn update_cache_mode(&self, is_excepted: bool) -> bool {
         let mut mode = CacheMode { is_no_use: self.is_no_use, ..CacheMode::default() };
-        if let Some(tracked) = &mut self.tracked {
-            let is_excepted = std::mem::take(&mut tracked.excepts_job);
+        if let Some(tracked) = &self.tracked {
             mode.tracking = Some(Arc::clone(&tracked.tracking));
             mode.skips_own_writes = tracked.options.skips_own_writes;
-            mode.tracks_reads = match tracked.options.scope {
-                Scope::AllReads => true,
-                Scope::OptIn => is_excepted,
-                Scope::OptOut => !is_excepted,
-                Scope::Prefixes => false,
-            };
+            mode.tracks_reads = tracked.tracks(is_excepted);
         }
         let may_cache = mode.tracks_reads || self.broadcast().is_some();
         if let Some(login) = &self.login {

@@ -7,7 +7,7 @@ use kvorum_redis::{Attribute, Command, Error, Reason, Reply};
 use kvorum_redis_leader::Resolved;
 
 use super::subscription::is_subscription;
-use super::{Dispatcher, Step, weight};
+use super::{Dispatcher, Item, Step, weight};
 use crate::db::parse_database;
 use crate::jobs::Job;
 
@@ -34,6 +34,18 @@ pub(super) struct Transaction {
 impl Transaction {
     pub(super) fn take_job(&mut self, exec: Resolved) -> Job {
         Job::Exec { exec, commands: std::mem::take(&mut self.data) }
+    }
+
+    /// Its commands, if all of them are on data, and none was rejected.
+    pub(super) fn only_data(&self) -> Option<impl Iterator<Item = &Resolved>> {
+        if self.has_failed || !self.local.is_empty() {
+            return None;
+        }
+        Some(self.data.iter().map(|(_, command)| command))
+    }
+
+    pub(super) fn into_data(self) -> Vec<Resolved> {
+        self.data.into_iter().map(|(_, command)| command).collect()
     }
 }
 
@@ -151,7 +163,7 @@ impl Dispatcher {
         } else {
             self.has_sent_watch = false;
             self.executing = Some(transaction);
-            return Step::Data(Access::Alone, exec);
+            return Step::Data(Access::Alone, Item::Command(exec));
         };
         self.unwatch();
         Step::reply(reply)
@@ -174,9 +186,6 @@ impl Dispatcher {
             replies.extend(from_job.by_ref().take(position - taken));
             taken = position;
             replies.push(self.answer(command, &args).into());
-            if command.name() == "select" {
-                self.cover_after_reads();
-            }
         }
         self.drop_exception();
         replies.extend(from_job);

@@ -46,6 +46,7 @@ impl Running {
         match job {
             Job::Key { db, commands, .. }
             | Job::Group { db, commands }
+            | Job::Reads { db, commands, .. }
             | Job::Publish { db, commands } => {
                 new(*db, &commands[0], commands[1..].iter().map(CountedCommand::of).collect())
             }

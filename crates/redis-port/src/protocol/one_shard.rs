@@ -41,6 +41,8 @@ struct Node {
     /// Larger requests are rejected, as if the cluster were unavailable.
     available_bytes: usize,
     combined_calls: usize,
+    /// The requests that connections have sent by themselves.
+    own_calls: usize,
 }
 
 #[derive(Clone)]
@@ -104,6 +106,7 @@ impl OneShard {
             sinks: Vec::new(),
             available_bytes: usize::MAX,
             combined_calls: 0,
+            own_calls: 0,
         };
         node.step(ShardInput::Started);
         NODE.set(Some(node));
@@ -186,6 +189,10 @@ pub(super) fn reject_requests_above(bytes: usize) {
 
 pub(super) fn combined_calls() -> usize {
     with_node(|node| node.combined_calls)
+}
+
+pub(super) fn own_calls() -> usize {
+    with_node(|node| node.own_calls)
 }
 
 fn change_catalog(change: KeyspaceChange) {
@@ -450,6 +457,7 @@ impl Session for SinkIndex {
             });
             let name = request.stored_in.unwrap_or(&request.keyspace);
             with_node(|node| {
+                node.own_calls += 1;
                 if request.bytes > Some(node.available_bytes) {
                     let error = RequestError::new(FailureKind::Rejected, "unavailable");
                     receiver(node, ClientResponse::Failed(error));

@@ -9,7 +9,7 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::one_shard::{OneShard, combined_calls, reject_requests_above};
+use super::one_shard::{OneShard, combined_calls, own_calls, reject_requests_above};
 use super::*;
 
 const SINGLE: Placement = Placement::Single(PartitionId(0));
@@ -128,6 +128,25 @@ async fn any_write_breaks_a_watch_and_no_read_does() {
         client.check("MULTI; INCR runs; EXEC", "+OK +QUEUED").await;
         client.expect(result).await;
     }
+}
+
+#[tokio::test]
+async fn the_pipelined_misses_of_a_caching_client_share_calls() {
+    const MISSES: usize = 40;
+    let (_, mut client, _) = start(SINGLE).await;
+    client.check("SET a 1; CLIENT TRACKING ON OPTIN", "+OK +OK").await;
+    for (miss, replies) in [
+        ("CLIENT CACHING YES; MULTI; PTTL a; GET a; EXEC", "+OK +OK +QUEUED +QUEUED *2 :-1 1"),
+        ("CLIENT CACHING YES; GET a", "+OK 1"),
+    ] {
+        let before = own_calls();
+        client.check(&[miss; MISSES].join("; "), &[replies; MISSES].join(" ")).await;
+        let calls = own_calls() - before;
+        assert!(calls <= MISSES / 4, "{calls} calls for `{miss}`");
+    }
+    // A watch still makes the transaction wait for its turn, and fail.
+    client.check("WATCH b; SET b 1; CLIENT CACHING YES", "+OK +OK +OK").await;
+    client.check("MULTI; GET a; EXEC", "+OK +QUEUED *-1").await;
 }
 
 #[tokio::test]

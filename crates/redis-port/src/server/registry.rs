@@ -35,6 +35,8 @@ pub(super) struct Peer {
     pub(super) connected_at: u64,
     pub(super) active_at: AtomicU64,
     last_command: AtomicUsize,
+    /// Whether its latest blocking command has a timeout.
+    pub(super) has_timeout: AtomicBool,
     state: Mutex<State>,
     /// Its messages, once it can get any, and the task that has to learn of that.
     queue: OnceLock<Arc<Queue>>,
@@ -97,6 +99,7 @@ impl Client {
             connected_at: now,
             active_at: AtomicU64::new(now),
             last_command: AtomicUsize::new(NO_COMMAND),
+            has_timeout: AtomicBool::new(false),
             state: Mutex::default(),
             queue: OnceLock::new(),
             task: AtomicWaker::new(),
@@ -153,6 +156,10 @@ impl Client {
 
     pub(crate) fn set_buffers(&self, buffers: Buffers) {
         self.peer.state().buffers = buffers;
+    }
+
+    pub(crate) fn set_has_timeout(&self, has_timeout: bool) {
+        self.peer.has_timeout.store(has_timeout, Ordering::Relaxed);
     }
 
     pub(crate) fn set_database(&self, database: u8) {

@@ -17,9 +17,11 @@ use kvorum_redis::Error;
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::footprint::Footprint;
 use kvorum_ring::PartitionId;
+use tokio::time::Instant;
 
 use listener::Listener;
 pub(crate) use listener::{Invalidation, Recipient};
+pub(crate) use table::Totals;
 use table::{ListenerId, Table};
 
 /// Registrations take at most this part of the pool.
@@ -30,6 +32,8 @@ pub(crate) struct Tracker {
     table: Mutex<Table>,
     /// Whether any client tracks keys. Every write asks, so this needs no lock.
     is_active: AtomicBool,
+    /// When the voters have last confirmed this node's list of databases.
+    catalog_checked_at: Mutex<Option<Instant>>,
 }
 
 /// One connection's tracking. It ends when this is dropped.
@@ -47,7 +51,12 @@ impl Tracker {
         let allowance = &host.facts().allowance;
         let table =
             Table::new(allowance.limits.pool / POOL_DIVISOR, Arc::clone(&allowance.subscribed));
-        Arc::new(Self { host, table: Mutex::new(table), is_active: AtomicBool::new(false) })
+        Arc::new(Self {
+            host,
+            table: Mutex::new(table),
+            is_active: AtomicBool::new(false),
+            catalog_checked_at: Mutex::default(),
+        })
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -58,8 +67,8 @@ impl Tracker {
         lock(&self.table).listeners.len()
     }
 
-    pub(crate) fn keys(&self) -> usize {
-        lock(&self.table).key_count()
+    pub(crate) fn totals(&self) -> Totals {
+        lock(&self.table).totals()
     }
 
     pub(crate) fn start(self: &Arc<Self>, recipient: Box<dyn Recipient>) -> Arc<Tracking> {
@@ -114,10 +123,6 @@ impl Tracking {
         }
     }
 
-    pub(crate) fn invalidate_all(&self) {
-        lock(&self.tracker.table).listener(self.id).recipient.send(Invalidation::All);
-    }
-
     pub(crate) fn begin_write(self: &Arc<Self>) -> OwnWrite {
         lock(&self.tracker.table).listener(self.id).writes += 1;
         OwnWrite(Arc::clone(self))
@@ -131,12 +136,17 @@ impl Tracking {
         lock(&self.tracker.table).listener(self.id).prefixes.iter().cloned().collect()
     }
 
-    /// Has the prefixes cover a database. The future ends once no later change can be missed, or
-    /// once the client is sure to be told that some were.
-    pub(crate) fn cover(&self, database: Database) -> impl Future<Output = ()> + use<> {
+    /// Has the prefixes cover all databases, including those that do not exist yet. The future ends
+    /// once no later change can be missed, or once the client is sure to be told that some were.
+    pub(crate) fn cover_all(&self) -> impl Future<Output = ()> + use<> {
         let mut table = lock(&self.tracker.table);
-        let mut is_ready = follow::cover(&self.tracker, &mut table, database, self.id);
-        async move { drop(is_ready.wait_for(|is_ready| *is_ready).await) }
+        let cover = |database| follow::cover(&self.tracker, &mut table, database, self.id);
+        let databases: Vec<_> = Database::all().map(cover).collect();
+        async move {
+            for mut is_ready in databases {
+                drop(is_ready.wait_for(|is_ready| *is_ready).await);
+            }
+        }
     }
 }
 

@@ -90,6 +90,13 @@ impl Waiters {
         self.blocked.len()
     }
 
+    /// The number of keys that have waiters, and of those whose deletion ends a wait.
+    pub(crate) fn awaited_keys(&self) -> (usize, usize) {
+        let is_group = |(line, _): &(Line, _)| matches!(line, Line::Group(_));
+        let with_groups = self.queues.values().filter(|queue| queue.lines.iter().any(is_group));
+        (self.queues.len(), with_groups.count())
+    }
+
     /// The first key of a blocked connection.
     pub(crate) fn awaited_key(&self, connection: u64) -> Option<Bytes> {
         self.all[self.blocked.get(&connection)?].keys.first().cloned()

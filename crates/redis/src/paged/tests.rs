@@ -252,8 +252,9 @@ fn a_waiting_reader_writes_nothing_and_keeps_its_position() {
         disk.transact(|database| drop(database.run(command, &request, &mut { Budget::FULL })));
     assert_eq!(effects.resolved, Some(args("XREAD BLOCK 0 STREAMS k j 7-0 0-0")));
     disk.is_resumed = true;
-    disk.check(&format!("XGROUP DESTROY k g => 1\n{read} => NOGROUP the consumer group"));
-    disk.check(&format!("SET k x => OK\n{read} => UNBLOCKED"));
+    disk.check(&format!("XGROUP DESTROY k g => 1\n{read} => NOGROUP No such key 'k'"));
+    disk.check(&format!("SET k x => OK\n{read} => WRONGTYPE"));
+    disk.check(&format!("DEL k => 1\n{read} => NOGROUP No such key 'k'"));
 }
 
 #[test]

@@ -30,7 +30,7 @@ use crate::host::cpu;
 use crate::host::resident::{peak_resident_bytes, resident_bytes};
 use crate::net::accept::Rejections;
 use crate::report::{ClientsReport, Content, Topic};
-use crate::runtime::usage::Port;
+use crate::runtime::usage::{Port, Usage};
 use client::ProtocolClient;
 
 pub(crate) struct ProtocolHost {
@@ -39,6 +39,7 @@ pub(crate) struct ProtocolHost {
     port: Port,
     rejections: Arc<Rejections>,
     databases: Arc<Databases>,
+    usage: Arc<Usage>,
 }
 
 impl ProtocolHost {
@@ -47,9 +48,10 @@ impl ProtocolHost {
         facts: NodeFacts,
         port: Port,
         rejections: Arc<Rejections>,
+        usage: Arc<Usage>,
     ) -> Self {
         let databases = Arc::new(Databases::new(Arc::clone(&node)));
-        Self { node, facts, port, rejections, databases }
+        Self { node, facts, port, rejections, databases, usage }
     }
 }
 
@@ -112,6 +114,10 @@ impl Host for ProtocolHost {
             user_time: cpu_time.saturating_sub(system_time),
             system_time,
         }
+    }
+
+    fn stored_bytes(&self, keyspace: &str) -> Option<u64> {
+        self.usage.stored_bytes(keyspace)
     }
 
     fn rejected_connections(&self) -> u64 {

@@ -136,6 +136,11 @@ impl Usage {
         })
     }
 
+    /// The last estimate of the space that a keyspace takes in this node's store.
+    pub(crate) fn stored_bytes(&self, keyspace: &str) -> Option<u64> {
+        lock(&self.keyspace_bytes).as_ref()?.get(keyspace).copied()
+    }
+
     pub(crate) fn set_keyspace_bytes(&self, sizes: Option<BTreeMap<String, u64>>) {
         *lock(&self.keyspace_bytes) = sizes;
     }

@@ -120,7 +120,7 @@ const SEVERAL_KEYS: &str = "
 /// The id `*` depends on the clock, and trimming with `~` on the layout.
 const STREAMS: &str = "
     XADD $x 1-* $fields | XADD $x 1-* $fields | XADD $x $xadd_option+ 1-* $fields
-  | XADD $x $id $fields | XLEN $x | XDEL $x $id+ | XTRIM $x $trim | XSETID $x 1-100 $xsetid_option*
+  | XADD $x $id $fields | XLEN $x | XDEL $x $id+ | XTRIM $x $trim | XSETID $x $id $xsetid_option*
   | XSETID $x 1-100 | XRANGE $x $from $to $count_option? | XREVRANGE $x $to $from $count_option?
   | XREAD $xread_option* STREAMS $x $after | XREAD $xread_option? STREAMS x1 x2 $after $after
   | XINFO STREAM $x | COPY $x $x REPLACE | DEL $x";

@@ -58,8 +58,6 @@ pub(super) fn is_comparable(args: &[Bytes], placement: Placement) -> bool {
         }
         // Redis 7.2 truncates an index to 32 bits.
         "lset" => integer(&args[2]).is_none_or(|index| i32::try_from(index).is_ok()),
-        // Only Redis refuses an id below that of a deleted entry. This is the grammar's highest.
-        "xsetid" => args[2] == "1-100",
         "xclaim" | "xautoclaim" => !is_short_ttl(&args[4]),
         "xpending" => !has("idle") || !args.get(4).is_some_and(|idle| is_short_ttl(idle)),
         "pfadd" | "pfmerge" => is_among(&args[1], HYPERLOGLOG_KEYS),

@@ -94,7 +94,7 @@ fn a_new_entry_reaches_every_reader_and_one_consumer_of_a_group() {
     let consumers = on_all(consume);
     producer.run("DEL log");
     for mut consumer in consumers {
-        consumer.read().assert_error("UNBLOCKED");
+        consumer.read().assert_error("NOGROUP No such key 'log' or consumer group 'workers'");
     }
 }
 

@@ -228,24 +228,23 @@ fn keys_that_do_not_fit_in_memory_together_are_counted_and_deleted() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn notifications_are_the_default_for_the_writable_databases_without_a_setting() {
+fn the_last_setting_of_notifications_holds_for_all_writable_databases() {
     let mut cluster = start(1, &SINGLE);
     run(&cluster, "user create root --admin");
     let token = run(&cluster, "user create shop --write db0 --write db1 --write db2 --write db4");
     connect(cluster.node("n1"), 4).run("SET k v");
+    let mut earlier = connect(cluster.node("n1"), 1);
+    assert_eq!(earlier.run("CONFIG SET notify-keyspace-events Kl"), Value::ok());
     run(&cluster, "keyspace alter db4 --notifications=");
-    let node = cluster.node_mut("n1");
-    assert_eq!(
-        connect(node, 1).call(&["CONFIG", "SET", "notify-keyspace-events", ""]),
-        Value::ok()
-    );
-    let mut shop = connect(node, 0);
+    let mut shop = connect(cluster.node("n1"), 0);
     assert_eq!(shop.call(&["AUTH", token.trim()]), Value::ok());
     assert_eq!(shop.run("CONFIG SET notify-keyspace-events Ex"), Value::ok());
+    run(&cluster, "keyspace alter db0 --notifications=");
+    let node = cluster.node_mut("n1");
     node.stop();
     node.restart();
     cluster.wait_until_up(1);
-    for (database, letters) in (0..).zip(["xE", "", "xE", "", ""]) {
+    for (database, letters) in (0..).zip(["", "xE", "xE", "lK", "xE"]) {
         let get = "CONFIG GET notify-keyspace-events";
         let setting = Value::bulks(&["notify-keyspace-events", letters]);
         let replies = connect(cluster.node("n1"), database).pipeline(&[get, "SET k v", get]);
@@ -267,4 +266,25 @@ fn the_cursor_of_a_script_works_as_a_number_outside_scripts_and_after_a_restart(
     let mut client = connect(cluster.node("n1"), 0);
     assert_eq!(client.call(&["EVAL", PAGE, "0", &cursor]).items()[1], array("b"));
     assert_eq!(client.call(&["SCAN", &cursor]).items()[1], array("b c"));
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_script_creates_its_database_only_if_it_writes() {
+    let cluster = start(1, &SINGLE);
+    let exists = |name: &str| run(&cluster, "keyspace list").contains(name);
+    let mut client = connect(cluster.node("n1"), 7);
+    assert_eq!(client.call(&["EVAL", "return 1", "0"]), Value::Integer(1));
+    assert!(client.call(&["EVAL", "return redis.call('get', 'k')", "0"]).is_null());
+    let replies = client.pipeline(&["MULTI", "EVAL return(2) 0", "EXEC"]);
+    assert_eq!(replies[2].items(), [Value::Integer(2)]);
+    assert!(!exists("db7"));
+
+    let guarded = "redis.pcall('incr', 'k') return redis.call('incr', 'k')";
+    assert_eq!(client.call(&["EVAL", guarded, "0"]), Value::Integer(2));
+    assert!(exists("db7"));
+    let mut subscriber = subscribe(cluster.node("n1"), "news");
+    connect(cluster.node("n1"), 8).call(&["EVAL", "redis.call('publish', 'news', 'tea')", "0"]);
+    assert_eq!(subscriber.read(), array("message news tea"));
 }

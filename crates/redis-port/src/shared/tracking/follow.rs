@@ -17,6 +17,9 @@ use super::table::{ListenerId, Table};
 /// Even an empty poll confirms the leader's term. After this long without one, clients are told to
 /// empty their caches, since this node may be cut off.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
+/// How often the voters are asked while a database is missing, which some nearly always are. That
+/// only bounds how long a node can be cut off unawares: a new database is followed from its start.
+const CATALOG_INTERVAL: Duration = Duration::from_millis(1500);
 const POLL_WAIT_MS: u32 = 1500;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How often a task checks whether anyone still needs its feed.
@@ -79,7 +82,7 @@ async fn keep_covered(tracker: Arc<Tracker>, database: Database) {
         let mut is_complete = false;
         let mut is_covered = true;
         if feeds.is_empty() {
-            is_covered = is_catalog_current(&*tracker.host).await;
+            is_covered = is_catalog_current(&tracker).await;
         } else if known.as_ref().is_some_and(|known| *known != feeds) {
             // The database is new or was flushed, so its journals still have all their changes.
             let table = &mut *lock(&tracker.table);
@@ -102,8 +105,8 @@ async fn keep_covered(tracker: Arc<Tracker>, database: Database) {
             // What clients have read during a gap may have changed within it.
             let had_gap = std::mem::replace(&mut broadcast.has_gap, !is_covered);
             if !is_covered || had_gap && !is_complete {
-                let listeners = broadcast.listeners.clone();
-                table.invalidate_all(&listeners);
+                let readers = table.readers_by_prefix(database);
+                table.invalidate_all(&readers);
             }
         }
         known = Some(feeds);
@@ -125,8 +128,16 @@ async fn follow_from_now(tracker: &Arc<Tracker>, database: Database, feeds: &[Fe
 }
 
 /// A node that is cut off would not notice that a missing database has been created.
-async fn is_catalog_current(host: &dyn Host) -> bool {
-    host.current_catalog(Instant::now() + MAX_SILENCE).await.is_ok()
+async fn is_catalog_current(tracker: &Tracker) -> bool {
+    if lock(&tracker.catalog_checked_at).is_some_and(|at| at.elapsed() < CATALOG_INTERVAL) {
+        return true;
+    }
+    let deadline = Instant::now() + MAX_SILENCE;
+    let is_current = tracker.host.current_catalog(deadline).await.is_ok();
+    if is_current {
+        *lock(&tracker.catalog_checked_at) = Some(Instant::now());
+    }
+    is_current
 }
 
 /// The next changes, from whichever node leads by now. `None` if they are lost or overdue.

@@ -31,8 +31,18 @@ pub(super) struct Table {
     journals: BTreeMap<Feed, Followed>,
     /// The registered keys by their numbers, and so the oldest first.
     order: BTreeMap<u64, (Feed, Bytes)>,
+    /// The sum of the numbers of their readers.
+    reader_count: usize,
     last_number: u64,
     memory: Memory,
+}
+
+/// What a node tracks, for `INFO`.
+pub(crate) struct Totals {
+    pub(crate) keys: usize,
+    /// Each key counts once for every client that has read it.
+    pub(crate) readers: usize,
+    pub(crate) prefixes: usize,
 }
 
 #[derive(Default)]
@@ -85,13 +95,18 @@ impl Table {
             broadcasts: BTreeMap::new(),
             journals: BTreeMap::new(),
             order: BTreeMap::new(),
+            reader_count: 0,
             last_number: 0,
             memory: Memory { key_bytes: 0, prefix_bytes: 0, limit_bytes, pool, charged: 0 },
         }
     }
 
-    pub(super) fn key_count(&self) -> usize {
-        self.order.len()
+    pub(super) fn totals(&self) -> Totals {
+        Totals {
+            keys: self.order.len(),
+            readers: self.reader_count,
+            prefixes: self.listeners.values().map(|listener| listener.prefixes.len()).sum(),
+        }
     }
 
     pub(super) fn add_listener(&mut self, listener: Listener) -> ListenerId {
@@ -116,6 +131,7 @@ impl Table {
                 followed.keys = HashMap::new();
             }
             self.order.clear();
+            self.reader_count = 0;
             self.memory.key_bytes = 0;
         }
         self.settle();
@@ -210,6 +226,7 @@ impl Table {
             // After a second read, the client may still hold the reply to the first.
             if let Err(index) = registration.readers.binary_search_by_key(&id, |(id, _)| *id) {
                 registration.readers.insert(index, (id, read.version_after));
+                self.reader_count += 1;
                 self.memory.key_bytes += READER_BYTES;
             }
         }
@@ -276,15 +293,24 @@ impl Table {
         for (key, Registration { number, readers }) in lost.flat_map(|(_, followed)| followed.keys)
         {
             self.order.remove(&number);
+            self.reader_count -= readers.len();
             self.memory.key_bytes -= KEY_BYTES + key.len() + READER_BYTES * readers.len();
             concerned.extend(readers.into_iter().map(|(id, _)| id));
         }
         if let Some(broadcast) = self.broadcasts.get_mut(&database) {
             broadcast.has_gap = true;
-            concerned.extend(&broadcast.listeners);
         }
+        concerned.extend(self.readers_by_prefix(database));
         self.invalidate_all(&concerned);
         self.settle();
+    }
+
+    /// The listeners of a database's broadcast that may read it, and so may have cached its keys.
+    pub(super) fn readers_by_prefix(&mut self, database: Database) -> BTreeSet<ListenerId> {
+        let broadcast = self.broadcasts.get(&database);
+        let mut readers = broadcast.map_or_default(|broadcast| broadcast.listeners.clone());
+        readers.retain(|id| self.listener(*id).recipient.may_read(database));
+        readers
     }
 
     pub(super) fn invalidate_all(&mut self, ids: &BTreeSet<ListenerId>) {
@@ -302,6 +328,7 @@ impl Table {
             return;
         };
         for (id, _) in readers.extract_if(.., |(_, version)| *version < change.version) {
+            self.reader_count -= 1;
             self.memory.key_bytes -= READER_BYTES;
             if let Some(listener) = self.listeners.get_mut(&id) {
                 listener.notify([change]);

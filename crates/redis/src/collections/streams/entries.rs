@@ -104,6 +104,8 @@ pub(super) fn xsetid(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error>
     let mut stream = Stream::open(slot)?;
     if !stream.exists() {
         return Err(Error::NO_SUCH_KEY);
+    } else if id < stream.metadata.max_deleted_id {
+        return too_small("ID", "current max_deleted_entry_id");
     } else if id < stream.top_id()? {
         return too_small("ID", "the target stream top item");
     } else if added.is_some_and(|added| added < stream.len()) {

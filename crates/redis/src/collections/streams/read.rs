@@ -24,9 +24,6 @@ const LAST_WITH_GROUP: Error = Error::fixed(
      this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would \
      just return an empty result set.",
 );
-const KEY_DELETED: Error = Error::fixed("UNBLOCKED the stream key no longer exists");
-const GROUP_DELETED: Error =
-    Error::fixed("NOGROUP the consumer group this client was blocked on no longer exists");
 
 /// The arguments. One id for each key follows the keys.
 #[derive(Default)]
@@ -179,8 +176,6 @@ impl<'a> Read<'a> {
             return Ok(entries.into_iter().map(Entry::reply).collect());
         };
         let entries = match (stream.group(name)?, &id[..]) {
-            (None, _) if is_resumed && stream.exists() => return Err(GROUP_DELETED),
-            (None, _) if is_resumed => return Err(KEY_DELETED),
             (None, _) => {
                 let error = no_key_or_group(key, name);
                 return Err(Error::new(format!("{error} in XREADGROUP with GROUP option")));

@@ -120,8 +120,13 @@ fn start_protocols(
         let settings = parts.lasting.ports[index].clone();
         let port = Port::of_protocol(index);
         let rejections = Arc::new(Rejections::with_notice(settings.name, settings.rejection));
-        let host =
-            ProtocolHost::new(Arc::clone(node), facts.clone(), port, Arc::clone(&rejections));
+        let host = ProtocolHost::new(
+            Arc::clone(node),
+            facts.clone(),
+            port,
+            Arc::clone(&rejections),
+            Arc::clone(&parts.usage),
+        );
         let bound: Vec<_> = settings.listens.iter().map(|listen| listen.address).collect();
         let service = protocol.start(Arc::new(host), &bound);
         let earlier = by_name.insert(settings.name, Arc::downgrade(&service));

@@ -88,6 +88,7 @@ impl<'a> Evaluator<'a> {
                 pair_bytes: cx.pair_bytes(keyspace),
                 max_value_bytes: catalog.cache(keyspace).max_value_bytes.unwrap_or(0) as usize,
                 notifications: catalog.notifications(keyspace),
+                keyspace,
                 storage_id,
                 partition,
             },
