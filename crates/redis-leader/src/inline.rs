@@ -78,7 +78,14 @@ pub(crate) fn evaluate(
     };
     let mut tier = Tier::shard();
     tier.budget = *budget;
-    let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
+    let result = unit::evaluate(
+        unit,
+        &mut source,
+        &call.downloaded,
+        scope,
+        &mut tier,
+        leader.services.for_units(),
+    );
     *budget = tier.budget;
     // After a guess, the result and any later miss may be wrong.
     if let Some(miss) = source.guesses.into_miss().or(source.miss) {
@@ -105,7 +112,8 @@ pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     for (key, row) in &evaluated.writes {
         match row {
             Some(row) => rows.put(key, Row::clone(row)),
-            None => rows.delete(key),
+            // The unit may have created the key first, which `WATCH` must notice.
+            None => rows.delete_and_log(key),
         }
     }
     for ((id, number), page) in &evaluated.pages {

@@ -11,7 +11,7 @@ pub mod footprint;
 mod inline;
 mod interpreter;
 mod large_effects;
-mod large_string;
+pub mod large_string;
 pub mod messages;
 mod pipeline_runner;
 mod procedure;

@@ -18,7 +18,7 @@ use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_redis::{Attribute, Budget, Error, Exhausted, Interruption};
 use prost::Message;
 
-use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies, journal_of};
+use crate::call::{GroupCall, LargeStrings, Mode, Output, Verdict, encode_replies, journal_of};
 use crate::command::Prepared;
 use crate::footprint::Trail;
 use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, note_call, scope_of};
@@ -68,7 +68,7 @@ impl Procedure for CallProcedure {
         };
         let mut progress = match self.progress.take() {
             Some(progress) if is_valid(&progress) => progress,
-            earlier => match self.check(rows)? {
+            earlier => match self.check(rows, &input)? {
                 Some(output) => return Ok(output.encode_to_vec().into()),
                 None => self.begin(rows, input, earlier.map(|earlier| earlier.scope)),
             },
@@ -92,12 +92,13 @@ impl Procedure for CallProcedure {
             rows.roll_back();
             return Ok(Output::from(Verdict::NeedsTime(())).encode_to_vec().into());
         }
-        if let Some(staged) = &self.call.staged
-            && matches!(progress.output.verdict, Some(Verdict::Replies(_)))
-            && !large_string::adopt(staged, &progress.done, rows)?
-        {
-            rows.roll_back();
-            return Ok(Output::from(verdict_of(PAGES_GONE.into())).encode_to_vec().into());
+        if matches!(progress.output.verdict, Some(Verdict::Replies(_))) {
+            for staged in &self.call.uploaded {
+                if !large_string::adopt(staged, &progress.done, rows)? {
+                    rows.roll_back();
+                    return Ok(Output::from(verdict_of(PAGES_GONE.into())).encode_to_vec().into());
+                }
+            }
         }
         if !progress.done.adds_data {
             rows.exempt_from_limit();
@@ -117,7 +118,11 @@ impl CallProcedure {
 
     /// Returns the output if the call ends before any command runs: a script is unknown, a watched
     /// key has changed, or the call has no commands, as for `WATCH`.
-    fn check(&self, rows: &mut Transaction<'_>) -> Result<Option<Output>, Miss> {
+    fn check(
+        &self,
+        rows: &mut Transaction<'_>,
+        input: &ProcedureInput,
+    ) -> Result<Option<Output>, Miss> {
         if self
             .steps
             .iter()
@@ -132,12 +137,13 @@ impl CallProcedure {
         }
         let no_replies = || Output::from(Verdict::Replies(encode_replies(Vec::new())));
         if self.call.mode() == Mode::Watch {
-            let stamps = watch::stamp(&self.call.watched, rows)?;
+            let stamps = watch::stamp(&self.call.watched, rows, input)?;
             return Ok(Some(Output { stamps, ..no_replies() }));
         }
         // The commands run in the same read epoch as this check, so no other write can come between
         // the check and the commands.
-        if watch::is_broken(&self.call.watched, rows)? && !self.leader.omits(Mutant::SkipWatchCheck)
+        if watch::is_broken(&self.call.watched, rows, input)?
+            && !self.leader.omits(Mutant::SkipWatchCheck)
         {
             return Ok(Some(Verdict::WatchBroken(()).into()));
         }
@@ -185,7 +191,11 @@ impl CallProcedure {
             trail: Trail::default(),
             budget: INLINE,
             done: Evaluated::default(),
-            output: Output { journal: journal_of(&input), ..Output::default() },
+            output: Output {
+                journal: journal_of(&input),
+                contested: self.leader.rivals.contested(&self.call),
+                ..Output::default()
+            },
             is_finished: false,
             misses: 0,
             worker: None,
@@ -204,6 +214,14 @@ impl CallProcedure {
                 }
                 progress.finish(Some(Verdict::LargeString(Box::new(root))));
                 break;
+            }
+            // Keys that are loaded on demand may not fit in memory together.
+            if self.call.downloads && !self.call.loads_on_demand && progress.worker.is_none() {
+                let all = large_string::unread(unit, &self.call.downloaded, rows)?;
+                if !all.is_empty() {
+                    progress.finish(Some(Verdict::Unread(LargeStrings { all })));
+                    break;
+                }
             }
             let mut evaluated = match self.evaluate(unit, progress, rows)? {
                 UnitEnd::Evaluated(evaluated) => evaluated,

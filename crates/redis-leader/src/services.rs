@@ -1,6 +1,8 @@
 //! The services that a leader needs from its environment. A node provides them with its storage
 //! engine and threads, and the simulator with deterministic substitutes.
 
+mod rivals;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +13,7 @@ use kvorum_script::{Limits, Run};
 
 use crate::script_cache::ScriptCache;
 use crate::slow_unit::{SlowUnit, Worker};
+use rivals::Rivals;
 
 /// What the evaluation of a unit needs, on any thread.
 pub trait UnitServices {
@@ -67,6 +70,7 @@ pub struct Leader {
     pub scripts: Arc<ScriptCache>,
     /// The most memory that one command may use.
     pub command_bytes: usize,
+    pub(crate) rivals: Rivals,
     mutant: Option<Mutant>,
 }
 
@@ -76,7 +80,7 @@ impl Leader {
         scripts: Arc<ScriptCache>,
         command_bytes: usize,
     ) -> Self {
-        Self { services, scripts, command_bytes, mutant: None }
+        Self { services, scripts, command_bytes, rivals: Rivals::default(), mutant: None }
     }
 
     /// Switches off one safety rule, for a test.

@@ -10,8 +10,10 @@ use kvorum_frontend::{ApiRequest, RequestKind, Right, lock, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
-use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
-use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
+use kvorum_redis::{Attribute, Error, Exhausted, Interruption, Reason, Reply};
+use kvorum_redis_leader::call::{
+    GroupCall, LargeString, Mode, Output, Stamp, Verdict, Words, decode_replies,
+};
 use kvorum_redis_leader::footprint::Footprint;
 use kvorum_redis_leader::tier::Tier;
 use kvorum_redis_leader::unit::{Empty, Scope, Stop};
@@ -19,8 +21,9 @@ use kvorum_redis_leader::{Prepared, declared_keys, unit};
 use kvorum_ring::Placement;
 use prost::Message;
 
-use super::large_string::{self, Unconfirmed};
+use super::large_string::{self, Strings};
 use super::ranges::{self, ANY_KEY};
+use super::wake_ups;
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
@@ -42,8 +45,6 @@ const BYTES_PER_UNLOADED_KEY: usize = 128;
 /// The memory for each reply of a pipeline across journals, besides the estimate from earlier
 /// calls. Such a call wastes its remaining locks if it has to end early.
 const CROSSING_REPLY_BYTES: usize = 256;
-/// How often the pages of a large string are read outside its transaction.
-const MAX_PAGE_READS: u32 = 2;
 
 pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
@@ -78,6 +79,8 @@ pub(crate) async fn run(
     };
     let cache_mode = lock(&db.client.caching).mode.clone();
     let writes = steps.iter().any(|step| step.command.is_write());
+    // Whether a script writes shows only when it runs.
+    let mut creates = steps.iter().any(|step| step.command.is_write() && step.script.is_none());
     let mut call = GroupCall {
         database: db.database.number().into(),
         mode: mode.into(),
@@ -85,25 +88,28 @@ pub(crate) async fn run(
         watched: watched.clone(),
         has_short_timeout: count <= QUICK_KEYS,
         loads_on_demand,
-        reads_pages: mode == Mode::Pipeline
-            && steps.iter().any(|step| step.command.has(Attribute::OnlyGets)),
         wants_reads: cache_mode.tracks_reads,
         is_no_use: cache_mode.is_no_use,
         crosses_journals: db.crosses_journals,
         ..GroupCall::default()
     };
-    if let [Prepared { command, args, .. }] = steps
-        && mode == Mode::Pipeline
-        && let Some(position) = large_string::position(command, args)
-    {
-        call.staged = Some(Box::pin(large_string::stage(db, &args[1], &args[position])).await?);
-        call.commands[0].args[position] = Bytes::new();
+    if let Some(key) = db.awaited {
+        call.awaited.push(key.clone());
+        call.node = db.host().facts().id.0;
+    }
+    large_string::offer_downloads(db, steps, &mut call);
+    let mut strings = Strings::default();
+    let is_large =
+        |step: &Prepared| large_string::positions(step.command, &step.args).next().is_some();
+    if steps.len() == first_unit && steps.iter().any(is_large) {
+        Box::pin(strings.upload(db, steps, &mut call)).await?;
     }
     if writes && could_overtake_messages(db, key.as_deref().unwrap_or(&ANY_KEY)) {
         Box::pin(pubsub::await_messages(db)).await.map_err(Fault::in_preparation)?;
     }
-    let mut unconfirmed: Option<Unconfirmed> = None;
-    let mut page_reads = 0;
+    for Prepared { command, args, .. } in &*steps {
+        wake_ups::anticipate(db.shared(), db.database, command, args);
+    }
     let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
     let reply_bytes = if db.crosses_journals { CROSSING_REPLY_BYTES } else { size_of::<Reply>() };
     let mut cost = Cost::Request(copies + steps.len() * reply_bytes);
@@ -112,6 +118,10 @@ pub(crate) async fn run(
     // The size of the reply, once the leader has named it.
     let mut needed = 0;
     loop {
+        // A string may be returned many times, and each reply needs a copy of it on its way out.
+        if strings.reply_bytes(&steps[..first_unit]) > limits.command {
+            return Err(limits.too_large(FEWER_KEYS).into());
+        }
         let permit = db.acquire(cost).await?;
         call.key = key.clone().unwrap_or(ANY_KEY);
         call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
@@ -121,14 +131,28 @@ pub(crate) async fn run(
             call.sender = Some(db.client.sender());
         }
         let own_write = if writes { cache_mode.begin_write() } else { None };
-        let result = send(db, steps, &call, charged, needed, &retry).await;
+        let result = match is_present(db, writes, creates, &retry).await {
+            Ok(true) => send(db, steps, &call, charged, needed, &retry).await,
+            Ok(false) => db.admit(Right::Read).map(|()| Sent::NoDatabase),
+            Err(fault) => Err(fault),
+        };
         drop(permit);
         let output = match result {
             Ok(Sent::Ran(output)) => output,
-            Ok(Sent::NoDatabase) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
+            Ok(Sent::NoDatabase) if watched.iter().any(Stamp::has_seen_database) => {
+                return Ok(None);
+            }
             Ok(Sent::NoDatabase) => {
+                let Some(replies) = Box::pin(run_on_nothing(db, steps, mode)).await? else {
+                    creates = true;
+                    retry = db.patient().retry();
+                    continue;
+                };
                 note_footprint(db, steps, None, None);
-                return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some);
+                for stamp in watched {
+                    stamp.precedes_database = true;
+                }
+                return Ok(Some(replies));
             }
             // Deleting or counting keys does not need their values in memory together.
             Ok(Sent::TooLarge) if !call.loads_on_demand => {
@@ -157,27 +181,34 @@ pub(crate) async fn run(
                 if call.wants_footprint {
                     note_footprint(db, steps, output.footprint, own_write);
                 }
+                if let Some(key) = db.awaited {
+                    let fairness = &mut lock(&db.shared().waiters).fairness;
+                    let is_contested = output.contested.contains(key);
+                    fairness.set_contested(&(db.database, key.clone()), is_contested);
+                }
                 *watched = output.stamps;
                 if db.is_blocking && !output.resolved.is_empty() {
                     steps[0].args = output.resolved;
                 }
-                return decode(&replies).map(Some);
+                let mut replies = decode(&replies)?;
+                strings.fill_in(&mut replies);
+                return Ok(Some(replies));
             }
+            Some(Verdict::Unread(unread)) => {
+                call.commands.truncate(first_unit);
+                Box::pin(strings.download(db, unread.all, &mut call)).await?;
+                retry = db.patient().retry();
+            }
+            // The leader of an earlier version leaves it to this node to compare the roots.
             Some(Verdict::LargeString(root)) => {
-                // Each write of a page also writes the root. Under the same root, the pages that
-                // were read before are those of this instant.
-                if let Some(read) = unconfirmed.take().filter(|read| read.is_of(&root)) {
+                if let Some(value) = strings.with_root(&root) {
                     note_footprint(db, &steps[..1], output.footprint, None);
-                    return Ok(Some(vec![Reply::Bulk(read.value)]));
+                    return Ok(Some(vec![Reply::Bulk(value.clone())]));
                 }
-                // A string that keeps changing is read in one transaction, which cannot starve.
-                page_reads += 1;
-                call.reads_pages = page_reads <= MAX_PAGE_READS;
                 call.commands.truncate(1);
                 call.is_no_use = true;
-                if call.reads_pages {
-                    unconfirmed = Box::pin(large_string::read(db, &steps[0].args[1], root)).await?;
-                }
+                let unread = vec![LargeString { key: steps[0].args[1].clone(), root: *root }];
+                Box::pin(strings.download(db, unread, &mut call)).await?;
                 retry = db.patient().retry();
             }
             Some(Verdict::Refused(error)) if mode != Mode::Transaction => {
@@ -302,6 +333,22 @@ enum Sent {
     TooLarge,
 }
 
+/// Whether the database exists. If the call `writes`, it is then ready for that.
+async fn is_present(
+    db: Db<'_>,
+    writes: bool,
+    creates: bool,
+    retry: &Retry<'_>,
+) -> Result<bool, Fault> {
+    if !creates && !db.exists(retry).await? {
+        return Ok(false);
+    }
+    if writes {
+        db.open_for_writing(retry).await?;
+    }
+    Ok(true)
+}
+
 /// Makes one request.
 async fn send(
     db: Db<'_>,
@@ -312,11 +359,6 @@ async fn send(
     retry: &Retry<'_>,
 ) -> Result<Sent, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
-    if writes {
-        db.open_for_writing(retry).await?;
-    } else if !db.exists(retry).await? {
-        return db.admit(Right::Read).map(|()| Sent::NoDatabase);
-    }
     // A client that has gone must not take a job.
     if let Some(error) = db.client.ending.get().filter(|_| db.is_blocking) {
         return Err(error.clone().into());
@@ -351,26 +393,34 @@ async fn send(
     Output::decode(updated.output).map(Sent::Ran).map_err(|_| malformed())
 }
 
+/// Runs the first unit in an empty database. Returns `None`, without any effect, if a script tries
+/// to write or to publish, for which the database has to be created.
 async fn run_on_nothing(
     db: Db<'_>,
     steps: &mut [Prepared],
     mode: Mode,
-) -> Result<Vec<Reply>, Fault> {
-    let scope =
-        Scope { settings: Settings::new(db.database.number(), db.context(&[])), slot: None };
-    let leading = Arc::clone(&db.shared().leading);
+) -> Result<Option<Vec<Reply>>, Fault> {
     let unit = if mode == Mode::Pipeline { &steps[..1] } else { &*steps }.to_vec();
+    let mut settings = Settings::new(db.database.number(), db.context(&[]));
+    settings.stops_at_writes = unit.iter().any(|step| step.command.is_write());
+    let scope = Scope { settings, slot: None };
+    let leading = Arc::clone(&db.shared().leading);
     let task =
-        move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, scope, tier, &*leading) {
-            Ok(evaluated) => Ok(evaluated),
+        move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, &[], scope, tier, &*leading)
+        {
+            Ok(evaluated) => Ok(Some(evaluated)),
             Err(Stop::Refused(error)) => Err(error),
+            Err(Stop::Interrupted(Interruption::Unavailable)) if settings.stops_at_writes => {
+                Ok(None)
+            }
             Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
         };
     let (evaluated, _) = escalate(db, task).await?;
+    let Some(evaluated) = evaluated else { return Ok(None) };
     if let Some(args) = evaluated.resolved.filter(|_| db.is_blocking) {
         steps[0].args = args;
     }
-    Ok(evaluated.replies)
+    Ok(Some(evaluated.replies))
 }
 
 fn decode(replies: &Bytes) -> Result<Vec<Reply>, Fault> {

@@ -9,7 +9,7 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::one_shard::{OneShard, combined_calls, reject_requests_above};
+use super::one_shard::{OneShard, combined_calls, own_calls, reject_requests_above};
 use super::*;
 
 const SINGLE: Placement = Placement::Single(PartitionId(0));
@@ -128,6 +128,25 @@ async fn any_write_breaks_a_watch_and_no_read_does() {
         client.check("MULTI; INCR runs; EXEC", "+OK +QUEUED").await;
         client.expect(result).await;
     }
+}
+
+#[tokio::test]
+async fn the_pipelined_misses_of_a_caching_client_share_calls() {
+    const MISSES: usize = 40;
+    let (_, mut client, _) = start(SINGLE).await;
+    client.check("SET a 1; CLIENT TRACKING ON OPTIN", "+OK +OK").await;
+    for (miss, replies) in [
+        ("CLIENT CACHING YES; MULTI; PTTL a; GET a; EXEC", "+OK +OK +QUEUED +QUEUED *2 :-1 1"),
+        ("CLIENT CACHING YES; GET a", "+OK 1"),
+    ] {
+        let before = own_calls();
+        client.check(&[miss; MISSES].join("; "), &[replies; MISSES].join(" ")).await;
+        let calls = own_calls() - before;
+        assert!(calls <= MISSES / 4, "{calls} calls for `{miss}`");
+    }
+    // A watch still makes the transaction wait for its turn, and fail.
+    client.check("WATCH b; SET b 1; CLIENT CACHING YES", "+OK +OK +OK").await;
+    client.check("MULTI; GET a; EXEC", "+OK +QUEUED *-1").await;
 }
 
 #[tokio::test]
@@ -274,6 +293,30 @@ async fn a_client_that_times_out_before_its_pop_can_run_passes_the_job_on() {
     producer.check("RPUSH jobs job", ":1").await;
     first.expect("*-1").await;
     second.expect("*2 jobs job").await;
+}
+
+#[tokio::test]
+async fn the_pops_that_a_push_wakes_share_one_procedure() {
+    let (_host, connect) = serve(SINGLE).await;
+    let mut producer = connect().await;
+    producer.check("SET a 1", "+OK").await;
+    let mut workers = Vec::new();
+    for _ in 0..8 {
+        let mut worker = connect().await;
+        worker.check("PING; BLPOP jobs 0", "+PONG").await;
+        workers.push(worker);
+    }
+    // The start of the node's poll wakes all waiters. They sleep again once no more calls come.
+    let mut before = 0;
+    while before != combined_calls() {
+        before = combined_calls();
+        producer.check("EVAL return(redis.call('get','a')) 0", "1").await;
+    }
+    producer.check("RPUSH jobs 0 1 2 3 4 5 6 7", ":8").await;
+    for (job, worker) in workers.iter_mut().enumerate() {
+        worker.expect(&format!("*2 jobs {job}")).await;
+    }
+    assert!((1..=2).contains(&(combined_calls() - before)), "one for the push, one for the pops");
 }
 
 #[tokio::test]

@@ -84,6 +84,14 @@ pub enum Attribute {
     /// It stores its second or third argument as the string of its only key.
     StoresSecond,
     StoresThird,
+    /// It stores the argument after each key as that key's string.
+    StoresPairs,
+    /// It stores, returns or keeps the strings of its keys whole, and never looks into one.
+    KeepsStringsWhole,
+    /// It reads keys that are not among its arguments.
+    FindsKeys,
+    /// It adds elements to its only key, for which blocked clients may be waiting.
+    Pushes,
     /// It replies with the string of its only key, and does nothing else.
     OnlyGets,
     /// It changes how later commands are answered, which it could not do within a transaction.
@@ -100,6 +108,14 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::NeedsIdleTime, "object|idletime"),
     (Attribute::StoresSecond, "set setnx getset"),
     (Attribute::StoresThird, "setex psetex"),
+    (Attribute::StoresPairs, "mset msetnx"),
+    (
+        Attribute::KeepsStringsWhole,
+        "set setex psetex setnx getset mset msetnx get getex getdel mget",
+    ),
+    (Attribute::KeepsStringsWhole, "expire pexpire expireat pexpireat persist"),
+    (Attribute::FindsKeys, "sort sort_ro eval evalsha eval_ro evalsha_ro"),
+    (Attribute::Pushes, "lpush rpush zadd xadd"),
     (Attribute::OnlyGets, "get"),
     (Attribute::NeverInTransaction, "auth hello client|reply client|tracking"),
     (Attribute::KeepsCaching, "client multi"),
