@@ -8,8 +8,8 @@ use crate::run::{self, Failure};
 use crate::strings::stored;
 use crate::table::{Action, Combine, Handler};
 use crate::{
-    Attribute, Budget, Command, Entry, Error, Interruption, KeySet, Message, Open, Reason, Reply,
-    Slot,
+    Attribute, Budget, Command, Entry, Error, Interruption, KeySet, Kind, Message, Open, Reason,
+    Reply, Slot,
 };
 
 /// A longer or empty key is absent, and cannot be created.
@@ -117,7 +117,10 @@ impl Database<'_> {
         args: &[Bytes],
         budget: &mut Budget,
     ) -> Result<(), Interruption> {
-        let sources = if self.settings.is_resumed { command.sources(args).count() } else { 0 };
+        // A consumer group goes with its stream, so a reader of the group gets the type error.
+        let reads_group = || command.is_write() && command.source_kind() == Kind::Stream;
+        let skips_other_types = self.settings.is_resumed && !reads_group();
+        let sources = if skips_other_types { command.sources(args).count() } else { 0 };
         let read: ReadEntry = if command.has(Attribute::IgnoresValues) {
             |rows, key| rows.get_metadata(key)
         } else {
