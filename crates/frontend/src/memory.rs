@@ -64,7 +64,7 @@ impl Limits {
         let cached_scripts = (allowance / 24).min(16 << 20);
         let pool = allowance - buffers - command - cached_scripts;
         let value = (budget / 16).min(CacheSettings::MAX_VALUE_BYTES.into()) as usize;
-        let connections = (budget / 16 * 5) as usize;
+        let connections = (budget / 5 * 2) as usize;
         Self { pool, buffers, command, cached_scripts, value, connections }
     }
 

@@ -60,6 +60,8 @@ impl Backlog {
     ) -> Instant {
         let at = self.watch.moment();
         self.piles.retain(|pile| !pile.has_expired(at));
+        // Stalls are rare, and idle connections are many.
+        self.piles.shrink_to_fit();
         for since in at.stalled_since.into_iter().chain(delayed_since) {
             match self.piles.iter_mut().find(|pile| pile.since == since) {
                 Some(pile) => pile.drained = None,

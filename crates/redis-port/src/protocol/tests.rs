@@ -310,7 +310,7 @@ async fn the_pops_that_a_push_wakes_share_one_procedure() {
     let mut before = 0;
     while before != combined_calls() {
         before = combined_calls();
-        producer.check("EVAL return(redis.call('get','a')) 0", "1").await;
+        producer.check("EVAL \"return redis.call('GET', 'a')\" 0", "1").await;
     }
     producer.check("RPUSH jobs 0 1 2 3 4 5 6 7", ":8").await;
     for (job, worker) in workers.iter_mut().enumerate() {

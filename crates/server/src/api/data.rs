@@ -5,6 +5,8 @@
 //! memory, which is cheap and comes before decoding, so that overload is rejected quickly. It then
 //! decodes the request and *submits* it. Every reservation gets exactly one reply.
 
+mod revocation;
+
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -17,7 +19,6 @@ use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError};
 use kvorum_record::KeyspaceId;
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
 
 use super::{Action, Principal};
 use crate::api::request::resolve;
@@ -55,26 +56,18 @@ pub(crate) struct Session {
     id: SessionId,
     principal: Principal,
     refusal: Arc<OnceLock<Refusal>>,
-    /// The task that sets `refusal`, so that an idle session ends too.
-    watcher: AbortHandle,
 }
 
 impl Session {
     pub(crate) fn open(principal: Principal, port: Port, sink: Box<dyn ReplySink>) -> Self {
         let sink = Destination::Stream(sink, port);
         let id = shard_loop::with(|shard| shard.sessions.open(sink, client(&principal)));
-        let refusal = Arc::new(OnceLock::new());
-        let refused = principal.clone().until_refused(SESSION);
-        let slot = Arc::clone(&refusal);
-        let remote = principal.remote().cloned();
-        let watcher = tokio::spawn(async move {
-            let _ = slot.set(refused.await);
-            if let Some(remote) = remote {
-                remote.log_disconnect("its credentials are no longer accepted");
-            }
+        let refusal = revocation::watch(id, principal.clone());
+        let session = Self { id, principal, refusal };
+        if session.refusal().is_some() {
             shard_loop::with(|shard| shard.sessions.wake_one(id));
-        });
-        Self { id, principal, refusal, watcher: watcher.abort_handle() }
+        }
+        session
     }
 
     /// Why the session must end, once the client's credentials are no longer accepted. The sink is
@@ -134,7 +127,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.watcher.abort();
+        revocation::forget(self.id);
         shard_loop::with(|shard| {
             shard.sessions.close(self.id);
             shard.flush_counts();

@@ -21,7 +21,7 @@ use crate::api::request::action_of;
 use crate::runtime::shard_loop::ReplyObserver;
 
 /// How often an idle stream checks what can change without a new view: the time and the keys.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(crate) struct Principal(Arc<Resolved>);
@@ -105,6 +105,10 @@ impl Principal {
         &self.0.gate
     }
 
+    pub(super) fn shared_gate(&self) -> &Arc<Gate> {
+        &self.0.gate
+    }
+
     /// The same client with its present rights, if they may have changed. They are always taken
     /// from the gate's view: a shard's `view` can lag behind the one that admitted a new token.
     pub(super) fn refreshed(&self, view: &View, now: Now) -> Option<Self> {
@@ -178,21 +182,32 @@ impl Principal {
         self.0.identity.holder.as_ref().is_ok_and(|holder| holder.may_see(keyspace))
     }
 
+    /// Whether the client's rights can change without a new view.
+    pub(super) fn is_timed(&self) -> bool {
+        self.0.identity.expires_at_ms.is_some() || self.method() == Method::ClusterKey
+    }
+
+    /// Brings the client's rights up to date with the gate's view, and authorises an action again.
+    pub(super) fn reauthorize(&mut self, action: Action<'_>) -> Result<(), Refusal> {
+        let view = Arc::clone(&self.gate().snapshot.borrow().view);
+        if let Some(refreshed) = self.refreshed(&view, self.gate().clock.now()) {
+            *self = refreshed;
+        }
+        self.authorize(action)
+    }
+
     /// Completes when the client may no longer do what it was authorised to, which ends its stream.
     pub(super) async fn until_refused(mut self, action: Action<'_>) -> Refusal {
         let (mut snapshot, clock) = (self.gate().snapshot.clone(), self.gate().clock);
         loop {
-            let (view, now) = (Arc::clone(&snapshot.borrow_and_update().view), clock.now());
-            self = self.refreshed(&view, now).unwrap_or(self);
-            drop(view);
-            if let Err(refusal) = self.authorize(action) {
+            snapshot.mark_unchanged();
+            if let Err(refusal) = self.reauthorize(action) {
                 return refusal;
             }
-            let is_timed =
-                self.0.identity.expires_at_ms.is_some() || self.method() == Method::ClusterKey;
+            let due = self.is_timed().then(|| clock.elapsed() + RECHECK_INTERVAL);
             tokio::select! {
                 Ok(()) = snapshot.changed() => {}
-                () = clock.sleep_until(is_timed.then(|| now.elapsed + RECHECK_INTERVAL)) => {}
+                () = clock.sleep_until(due) => {}
             }
         }
     }

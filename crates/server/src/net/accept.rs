@@ -46,7 +46,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 const SILENCE: Duration = Duration::from_millis(250);
 /// The memory of an idle connection to a protocol's own port, and to the client port, where it has
 /// the buffers of HTTP or of a session. TLS adds the third.
-const OWN_PORT_BYTES: usize = 4 << 10;
+const OWN_PORT_BYTES: usize = 5 << 10;
 const CLIENT_PORT_BYTES: usize = 24 << 10;
 const TLS_BYTES: usize = 12 << 10;
 /// A port may always have this many connections, so that another port's cannot lock it out.

@@ -39,7 +39,7 @@ const UNREAD: &str =
     "too many responses are waiting to be read; read them, or send fewer requests at a time";
 
 /// Unique within the process. The top 16 bits are the index of the session's thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SessionId(u64);
 
 /// Is shown the response to a request, under the same rules as a [`ReplySink`]. If the session is

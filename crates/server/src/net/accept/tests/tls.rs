@@ -149,7 +149,7 @@ async fn a_client_without_a_preface_may_stay_silent_unless_it_has_to_authenticat
     let authentication_timeout = Duration::from_millis(100);
     let limits = Limits { authentication_timeout, ..Limits::new(8, Bound::NONE) };
     let (server, tls) = pair();
-    let (open, mut accepted, _) = listening_for(Speaks::Only, server, limits).await;
+    let (open, mut accepted, _) = listening_for(Speaks::Only, server, limits.clone()).await;
     let (guarded, _queue, _) = listening_for(Speaks::Only, Guarded(pair().0), limits).await;
     let patient = TcpStream::connect(open).await.unwrap();
     // Two timeouts in a row are longer than one on the open port.
