@@ -205,12 +205,8 @@ impl Port {
         arriving: &mut Arriving,
     ) -> Result<TcpStream, TcpStream> {
         let Limits { connections, descriptors, .. } = self.limits;
-        // A handle keeps its finished task in memory, which is more than an idle connection needs.
-        // Pruning only before the queue would grow takes amortised constant time.
-        if arriving.len() >= connections.min(arriving.capacity()) {
+        if arriving.len() >= connections {
             arriving.retain(|(_, task)| !task.is_finished());
-            arriving.shrink_to(2 * arriving.len());
-            arriving.reserve(arriving.len());
         }
         if arriving.len() >= connections {
             abort_oldest(arriving).await;
