@@ -46,7 +46,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 const SILENCE: Duration = Duration::from_millis(250);
 /// The memory of an idle connection to a protocol's own port, and to the client port, where it has
 /// the buffers of HTTP or of a session. TLS adds the third.
-const OWN_PORT_BYTES: usize = 4 << 10;
+const OWN_PORT_BYTES: usize = 5 << 10;
 const CLIENT_PORT_BYTES: usize = 24 << 10;
 const TLS_BYTES: usize = 12 << 10;
 /// A port may always have this many connections, so that another port's cannot lock it out.
@@ -205,12 +205,8 @@ impl Port {
         arriving: &mut Arriving,
     ) -> Result<TcpStream, TcpStream> {
         let Limits { connections, descriptors, .. } = self.limits;
-        // A handle keeps its finished task in memory, which is more than an idle connection needs.
-        // Pruning only before the queue would grow takes amortised constant time.
-        if arriving.len() >= connections.min(arriving.capacity()) {
+        if arriving.len() >= connections {
             arriving.retain(|(_, task)| !task.is_finished());
-            arriving.shrink_to(2 * arriving.len());
-            arriving.reserve(arriving.len());
         }
         if arriving.len() >= connections {
             abort_oldest(arriving).await;
