@@ -139,7 +139,7 @@ fn pipelined_misses_keep_their_order_and_are_all_tracked() {
         for (key, replies) in keys.iter().zip(replies.chunks(5)) {
             assert_eq!(replies[..2], [Value::ok(), Value::ok()]);
             assert!(
-                replies[4].items() == [Value::Integer(-1), Value::bulk(&value_of(key))],
+                replies[4].items() == [Value::Integer(-1), Value::bulk(value_of(key))],
                 "{key}"
             );
         }

@@ -35,7 +35,7 @@ pub(crate) enum Deferred {
 
 /// The running batch of that lane.
 pub(super) struct CachedReads {
-    requests: Vec<Box<Deferred>>,
+    requests: Vec<Deferred>,
     /// The number of reads and transactions in its job.
     started: usize,
 }
@@ -163,7 +163,7 @@ impl Dispatcher {
             if !request.reads().is_empty() {
                 started -= 1;
             }
-            replies.push(match (*request, &failure) {
+            replies.push(match (request, &failure) {
                 (Deferred::Reply(reply), _) => reply,
                 (_, Some(failure)) => failure.clone(),
                 (Deferred::Read(_), None) => results.next().expect("its result is there"),
@@ -172,7 +172,7 @@ impl Dispatcher {
                 }
             });
         }
-        (replies, requests.map(Item::Deferred).collect())
+        (replies, requests.map(Box::new).map(Item::Deferred).collect())
     }
 
     /// Defers a transaction that only reads what the client may cache. Any other waits for its
@@ -192,7 +192,7 @@ impl Dispatcher {
 
     /// The first reads and transactions whose keys are all in one journal and group. The first one
     /// is always included.
-    fn first_call<'a>(&self, requests: &'a [Box<Deferred>]) -> Vec<&'a Deferred> {
+    fn first_call<'a>(&self, requests: &'a [Deferred]) -> Vec<&'a Deferred> {
         let database = Database::new(self.database);
         let placement = self.server.shared.placement(database);
         let ranges = self.server.shared.ranges(database);
@@ -208,7 +208,7 @@ impl Dispatcher {
             let is_in_group = keys.all(|key| *group.get_or_insert(group_of(key)) == group_of(key));
             let may_share = is_in_group && commands <= MAX_COMMANDS && !self.reads_alone;
             if may_share || call.is_empty() {
-                call.push(&**request);
+                call.push(request);
             }
             if !may_share {
                 break;

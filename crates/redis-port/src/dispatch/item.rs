@@ -42,9 +42,9 @@ impl Item {
         }
     }
 
-    pub(super) fn into_deferred(self) -> Box<Deferred> {
+    pub(super) fn into_deferred(self) -> Deferred {
         match self {
-            Self::Deferred(deferred) => deferred,
+            Self::Deferred(deferred) => *deferred,
             _ => unreachable!("the lane of cached reads has only deferred requests"),
         }
     }
