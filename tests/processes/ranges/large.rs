@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::harness::{
-    Cluster, Network, REDIS, SharedCluster, SmallDisk, skip_without_privilege, wait_for,
+    Cluster, Network, REDIS, SharedCluster, SmallDisk, run_alone, skip_without_privilege, wait_for,
 };
 use crate::placement::{json, run};
 use crate::redis::harness::{Raw, Value, start};
@@ -67,6 +67,7 @@ fn assert_list(client: &mut Raw, key: &str, count: usize) {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_list_above_the_memory_of_a_command_is_renamed_across_a_boundary() {
+    run_alone();
     let cluster = CLUSTER.get();
     let mut client = open(&cluster, 0);
     push(&mut client, "tmp:feed", 30_000);
@@ -118,6 +119,7 @@ fn scripts_and_sort_fetch_only_what_they_need_of_a_large_range() {
     const TOTAL_LENGTH: &str = "local bytes = 0 \
                                 for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do \
                                 bytes = bytes + #redis.call('GET', key) end return bytes";
+    run_alone();
     let cluster = CLUSTER.get();
     let mut client = open(&cluster, 2);
     // The values take 30 MB, which no transaction may hold.
