@@ -126,7 +126,8 @@ fn ranges_keep_their_hot_keys_and_their_counters() {
     cluster.run("n1", &words("keyspace alter db0 --max-size 1GB"));
     let counters = |client: &mut Raw| {
         let text = client.run("INFO stats").text();
-        let lines = text.lines().filter(|line| line.contains("ed_keys:"));
+        let names = ["expired_keys:", "evicted_keys:"];
+        let lines = text.lines().filter(|line| names.iter().any(|name| line.starts_with(name)));
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
     let evicted = 1300 - client.run("DBSIZE").integer();

@@ -136,6 +136,8 @@ fn the_connections_of_all_nodes_show_what_they_wait_for() {
 fn every_node_warns_of_a_database_that_is_often_held_up() {
     let cluster = two_nodes();
     let mut culprit = connect(&cluster, "n1", "reporting");
+    // A script that does not write creates no database, and so could hold none up.
+    culprit.run("SET ledger 0");
     for node in ["n1", "n2"] {
         wait_for("health warns", || {
             run_slow_script(&mut culprit);
