@@ -140,8 +140,8 @@ pub struct Activity {
 }
 
 impl Transaction<'_> {
-    /// Notes that a client has used a key, which delays the key's eviction. The transaction does not
-    /// become a write by that: uses are [saved later](crate::Config::save_uses_after).
+    /// Notes that a client has used a key, which delays the key's eviction. The transaction does
+    /// not become a write by that: uses are [saved later](crate::Config::save_uses_after).
     pub fn touch(&mut self, key: &[u8]) {
         self.sketch.touch(key);
     }

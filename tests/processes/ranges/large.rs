@@ -29,8 +29,8 @@ fn call(client: &mut Raw, args: &[impl AsRef<[u8]>]) -> Value {
     wait_for("a command", || Some(client.call(args)).filter(|reply| !reply.is_retryable()))
 }
 
-/// Repeats a write until `is_stored` finds its effect. Megabytes of writes can stall a small node on
-/// a busy machine beyond the port's timeout, and the result is then indeterminate.
+/// Repeats a write until `is_stored` finds its effect. Megabytes of writes can stall a small node
+/// on a busy machine beyond the port's timeout, and the result is then indeterminate.
 fn store(client: &mut Raw, command: &[impl AsRef<[u8]>], is_stored: impl Fn(&mut Raw) -> bool) {
     wait_for("a write is stored", || {
         if let Value::Error(text) = call(client, command) {

@@ -191,8 +191,8 @@ impl Ledger {
         self.ages.filter(|ages| 2 * ages.items > self.fill.evictable_keys)
     }
 
-    /// The number of items in a lap of the queue, in a journal with this many keys. A census has not
-    /// found all evictable keys yet, and its ticks would otherwise pass so fast that the sketch
+    /// The number of items in a lap of the queue, in a journal with this many keys. A census has
+    /// not found all evictable keys yet, and its ticks would otherwise pass so fast that the sketch
     /// forgets the uses from before it.
     pub(crate) fn lap_items(&self, keys: u64) -> u64 {
         if self.needs_census() { keys } else { self.fill.evictable_keys }

@@ -6,12 +6,13 @@
 //! as they are parsed, and only their replies wait in the pipeline, among the reads.
 
 use bytes::Bytes;
-use kvorum_redis::pipeline::{Access, reply_bytes};
+use kvorum_redis::pipeline::Access;
 use kvorum_redis::{Attribute, Reply};
 use kvorum_redis_leader::{Database, Resolved};
 
+use super::item::Deferred;
 use super::lane::Lane;
-use super::{Dispatcher, Item, Local, Replying, Step, weight};
+use super::{Dispatcher, Item, Local, Replying, Step};
 use crate::db::JobResult;
 use crate::jobs::Job;
 use crate::route::runs_in_group;
@@ -21,46 +22,11 @@ const MAX_COMMANDS: usize = 128;
 /// A read with more arguments gains little, and needs the planning of an ordinary job.
 const MAX_ARGUMENTS: usize = 256;
 
-/// A request in the lane of cached reads.
-pub(crate) enum Deferred {
-    /// It has taken effect, and its reply waits for the earlier ones.
-    Reply(Reply),
-    Read(Resolved),
-    /// An `EXEC` whose commands only read, without a `WATCH`.
-    Transaction {
-        exec: Resolved,
-        reads: Vec<Resolved>,
-    },
-}
-
 /// The running batch of that lane.
 pub(super) struct CachedReads {
     requests: Vec<Deferred>,
     /// The number of reads and transactions in its job.
     started: usize,
-}
-
-impl Deferred {
-    pub(super) fn bytes(&self) -> usize {
-        let own = if let Self::Reply(reply) = self { reply_bytes(reply) } else { 0 };
-        let reads: usize = self.reads().iter().map(|read| weight(&read.args)).sum();
-        size_of::<Self>() + own + reads
-    }
-
-    pub(super) fn args(&self) -> Option<&[Bytes]> {
-        match self {
-            Self::Reply(_) => None,
-            Self::Read(command) | Self::Transaction { exec: command, .. } => Some(&command.args),
-        }
-    }
-
-    fn reads(&self) -> &[Resolved] {
-        match self {
-            Self::Reply(_) => &[],
-            Self::Read(read) => std::slice::from_ref(read),
-            Self::Transaction { reads, .. } => reads,
-        }
-    }
 }
 
 impl Dispatcher {

@@ -8,7 +8,7 @@ use kvorum_redis::pipeline::Access;
 use kvorum_redis::{Attribute, Error, Reply};
 use kvorum_redis_leader::{Database, Resolved};
 
-use super::cached_reads::Deferred;
+use super::item::Deferred;
 use super::{Dispatcher, Item, Local, Step};
 use crate::jobs::Job;
 use crate::server::invalidations::Destination;

@@ -47,7 +47,7 @@ impl Batches {
         })
     }
 
-    /// Whether a step of a transaction can express a write. A step has no type, and no exact expiry.
+    /// Whether a step of a transaction can express a write. A step has no type or exact expiry.
     pub(super) fn can_hold(write: &Write) -> bool {
         let [value] = &write.record.values[..] else { return false };
         write.pages.is_none()
