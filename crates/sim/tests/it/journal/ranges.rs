@@ -95,8 +95,9 @@ fn the_split_policy_merges_small_ranges_and_comes_to_rest() {
 #[test]
 fn a_merge_policy_that_never_rests_ignores_pins_or_does_nothing_is_detected() {
     use kvorum_split::Mutant::{IgnorePins, MergeWithoutMargin, NeverMerge};
+    // Only about one run in a hundred ends with two small neighbours that `NeverMerge` leaves.
     for mutant in [MergeWithoutMargin, IgnorePins, NeverMerge] {
-        assert_exposed(100, splitting, SimConfig::with_split_sabotage, mutant, &["splits"]);
+        assert_exposed(1000, splitting, SimConfig::with_split_sabotage, mutant, &["splits"]);
     }
 }
 
