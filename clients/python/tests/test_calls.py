@@ -72,6 +72,88 @@ def test_siblings_are_never_hidden(client, create_keyspace):
     assert carts.get("ada") is None
 
 
+def test_a_merge_replaces_the_siblings_that_it_has_read(client, strong, create_keyspace):
+    words = client.in_keyspace(create_keyspace("--mode causal"))
+
+    def merge(siblings):
+        return b"+".join(sorted(siblings))
+
+    def overtaken(value):
+        words.put("k", "c")
+        return value + b"!"
+
+    assert words.merge_update("k", merge, lambda value: value or "a") == b"a"
+    words.put_many([("k", "b"), ("k", "b")])
+    assert words.merge_update("k", merge, overtaken) == b"a+b!"
+    assert words.exists("k")
+    assert words.merge_update("k", merge, lambda value: value) == b"a+b!+c"
+    assert words.merge_update("k", merge, lambda _: None) is None
+    words.put_many({"x": "1", "y": "2"})
+    words.delete_many(["x", "y", "none"])
+    assert not any(words.exists(key) for key in "kxy")
+    with pytest.raises(kvorum.PreconditionError):
+        strong.merge_update("k", merge, lambda _: "v")
+
+
+def test_expire_changes_only_the_ttl_and_only_in_a_strong_keyspace(client, strong):
+    assert not strong.expire("k", 60)
+    strong.put("k", "v")
+    for ttl in [86_400, math.inf]:
+        assert strong.expire("k", ttl)
+        [value] = strong.read("k").values
+        assert (value.data, value.expires_at is None) == (b"v", ttl == math.inf)
+    client.put("expire", "v")
+    with pytest.raises(kvorum.PreconditionError):
+        client.expire("expire", 60)
+
+
+def test_a_full_keyspace_is_not_retried(client, create_keyspace):
+    flags = "--mode strong --placement single --max-pair 1MiB --max-size 1MiB --eviction none"
+    files = client.in_keyspace(create_keyspace(flags))
+    with pytest.raises(kvorum.KeyspaceFullError):
+        for number in range(100):
+            files.put(str(number), bytes(100_000))
+
+
+def test_large_values_are_marked_as_omitted_in_listings_and_watches(
+    strong, strong_keyspace, kvctl, tmp_path
+):
+    rows = [
+        {"key": "hash", "type": "hash", "value": {"body": "x" * 3000}},
+        {"key": "list", "type": "list", "value": ["x" * 1000] * 1200},
+        {"key": "string", "value": "v"},
+    ]
+    dump = tmp_path / "large.jsonl"
+    dump.write_text("".join(json.dumps(row) + "\n" for row in rows))
+    with strong.watch(key="list") as watch:
+        kvctl("-k", strong_keyspace, "import", "--format", "jsonl", dump)
+        event = next(watch)
+        assert (event.type, event.omitted, event.value) == ("put", True, None)
+    for listing in [strong.scan(), strong.range()]:
+        small, large, string = listing
+        assert (small.omitted, large.omitted, string.value) == (False, True, b"v")
+        assert small.values == strong.read("hash").values
+        with pytest.raises(kvorum.PreconditionError):
+            _ = large.value
+    assert strong.exists("list")
+
+
+@pytest.mark.parametrize("placement", ["key", "tag", "single"])
+def test_a_key_is_routed_to_the_partition_that_stores_it(endpoints, create_keyspace, placement):
+    keyspace = create_keyspace(f"--placement {placement}")
+    with kvorum.Client(endpoints[0], keyspace, timeout=60) as client:
+        client.put_many(dict.fromkeys(["a", "b", "c", "{a}1", "x{b}{c}", "{}a", "{a", "}a{"], "v"))
+        nodes = client._inner._nodes
+        while nodes._table is None:
+            nodes.refresh_at = 0
+            client.get("a")
+        listing = client.scan()
+        for entry in listing:
+            partition = int(listing.position.split(".")[1])
+            assert nodes._table.placements.partition_of(keyspace, entry.key) == partition
+        assert {str(node.address) for node in nodes.route(keyspace, b"a").nodes} == set(endpoints)
+
+
 def test_a_batch_keeps_the_order_of_each_key_and_reports_each_failure(strong):
     with pytest.raises(kvorum.BatchError) as raised:
         strong.put_many([("", "v"), *((f"k{n % 3}", str(n)) for n in range(30))])

@@ -4,16 +4,17 @@ import copy
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, Concatenate
+from typing import Any, Concatenate, Self
 
 from ._arguments import Seconds
 from ._client import DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, AsyncClient
 from ._dialer import File
+from ._io import finish
 from ._listing import AsyncListing
 from ._lock import AsyncLock
 from ._results import Entry, Event
+from ._settings import arguments_of_environment, arguments_of_url
 from ._transaction import AsyncTransaction
-from ._waiting import BlockingWaiter, finish
 from ._watch import AsyncWatch
 
 
@@ -129,7 +130,10 @@ class Transaction:
 
 
 class Client:
-    """A blocking client, which threads can share. `AsyncClient` describes the options."""
+    """A blocking client, which threads, greenlets and forked processes can share.
+
+    `AsyncClient` describes the options.
+    """
 
     def __init__(
         self,
@@ -138,6 +142,7 @@ class Client:
         *,
         timeout: Seconds = DEFAULT_TIMEOUT,
         bulk: bool = False,
+        discover: bool = True,
         token: str | None = None,
         token_without_tls: bool = False,
         tls: bool = False,
@@ -150,14 +155,24 @@ class Client:
             keyspace,
             timeout=timeout,
             bulk=bulk,
+            discover=discover,
             token=token,
             token_without_tls=token_without_tls,
             tls=tls,
             tls_ca=tls_ca,
             tls_cert=tls_cert,
             tls_key=tls_key,
-        )
-        self._inner._nodes.waiter = BlockingWaiter()
+        )._blocking()
+
+    @classmethod
+    def from_url(cls, url: str, **options: Any) -> Self:
+        """See `AsyncClient.from_url`."""
+        return cls(**arguments_of_url(url) | options)
+
+    @classmethod
+    def from_env(cls, keyspace: str = "default", **options: Any) -> Self:
+        """See `AsyncClient.from_env`."""
+        return cls(keyspace=keyspace, **arguments_of_environment() | options)
 
     def in_keyspace(self, keyspace: str) -> Client:
         """A client for another keyspace, on the same connections. Closing one closes both."""
@@ -168,6 +183,7 @@ class Client:
     close = _blocking(AsyncClient.close)
     get = _blocking(AsyncClient.get)
     read = _blocking(AsyncClient.read)
+    exists = _blocking(AsyncClient.exists)
     put = _blocking(AsyncClient.put)
     delete = _blocking(AsyncClient.delete)
     get_many = _blocking(AsyncClient.get_many)
@@ -178,6 +194,8 @@ class Client:
     incr = _blocking(AsyncClient.incr)
     compare_and_set = _blocking(AsyncClient.compare_and_set)
     update = _blocking(AsyncClient.update)
+    merge_update = _blocking(AsyncClient.merge_update)
+    expire = _blocking(AsyncClient.expire)
     transact = _blocking(AsyncClient.transact)
     lock = _converted(AsyncClient.lock, Lock)
     watch = _converted(AsyncClient.watch, lambda opening: Watch(finish(opening)))

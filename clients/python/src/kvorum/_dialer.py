@@ -3,112 +3,212 @@
 import ipaddress
 import os
 import re
+import ssl
+import time
 from collections.abc import Iterable
-from pathlib import Path
+from dataclasses import dataclass
 
-import grpc
+from ._errors import (
+    Error,
+    PermissionDeniedError,
+    RejectedError,
+    UnauthenticatedError,
+    UnavailableError,
+    from_status,
+)
+from ._framing import Framing, GrpcFraming, RawFraming, TlsExpectedError
+from ._io import Io
+from ._stream import EndedError, Stream
 
 File = str | os.PathLike[str]
 
 _CLUSTER_HEADER = "kvorum-cluster"
 _CLUSTER_KEY_PREFIX = "kvk_"
 _ENDPOINT = re.compile(r"(?P<host>[\w.-]+|\[[0-9a-fA-F:.]+\])(:(?P<port>\d{1,5}))?")
-_OPTIONS = [
-    # A key with many siblings can be this large.
-    ("grpc.max_receive_message_length", 16 << 20),
-    # A shared connection would keep its backoff after the node has returned.
-    ("grpc.use_local_subchannel_pool", 1),
-    ("grpc.enable_retries", 0),
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 10_000),
-    ("grpc.http2.ping_timeout_ms", 10_000),
-    ("grpc.http2.max_pings_without_data", 0),
-]
+_TLS_REMEDY = "pass `tls_ca`, or `tls=True` for a certificate from a public CA"
 
 
-def parse_endpoints(endpoints: str | Iterable[str]) -> list[str]:
-    parsed = []
-    for endpoint in endpoints.split(",") if isinstance(endpoints, str) else endpoints:
+@dataclass(frozen=True)
+class Address:
+    host: str
+    port: int
+
+    @classmethod
+    def parse(cls, endpoint: str) -> Address:
         match = _ENDPOINT.fullmatch(endpoint.strip())
-        if match is None:
-            raise ValueError(f"{endpoint!r} is no endpoint; use HOST:PORT, and `tls=True` for TLS")
-        parsed.append(f"{match['host']}:{match['port'] or 7400}")
-    if not parsed:
+        if match is None or int(match["port"] or 0) > 65_535:
+            raise ValueError(
+                "an endpoint must be HOST:PORT; for a URL, use `from_url`"
+                if "/" in endpoint or "@" in endpoint
+                else f"{endpoint!r} is no endpoint; use HOST:PORT"
+            )
+        return cls(match["host"].strip("[]"), int(match["port"] or 7400))
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        """Other names do not count even if they resolve to loopback, because that can change."""
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host.lower() == "localhost"
+
+
+def parse_endpoints(endpoints: str | Iterable[str]) -> list[Address]:
+    texts = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    addresses = list(dict.fromkeys(Address.parse(text) for text in texts))
+    if not addresses:
         raise ValueError("a client needs at least one endpoint, such as 127.0.0.1:7400")
-    return parsed
+    return addresses
 
 
-def tls_credentials(
-    ca: File | None, cert: File | None, key: File | None
-) -> grpc.ChannelCredentials:
-    if key and not cert:
-        raise ValueError("`tls_key` needs its certificate in `tls_cert`")
-    return grpc.ssl_channel_credentials(
-        root_certificates=Path(ca).read_bytes() if ca else None,
-        private_key=Path(key or cert).read_bytes() if cert else None,
-        certificate_chain=Path(cert).read_bytes() if cert else None,
-    )
+class Tls:
+    """A client's certificates. Their files are read at once, so that a mistake shows early."""
 
+    def __init__(self, ca: File | None, cert: File | None, key: File | None) -> None:
+        if key and not cert:
+            raise ValueError("`tls_key` needs its certificate in `tls_cert`")
+        self.has_certificate = bool(cert)
+        self._ca = ca and os.path.abspath(ca)
+        self._cert = cert and os.path.abspath(cert)
+        self._key = key and os.path.abspath(key)
+        self._load()
 
-def check_unencrypted_token(token: str, endpoints: list[str], *, is_allowed: bool) -> None:
-    """Raises `ValueError` if connections without TLS would show the token to the network."""
-    for endpoint in endpoints:
-        if _is_loopback(endpoint.rsplit(":", 1)[0]):
-            continue
-        # No option covers the cluster key's token: it has all rights and cannot be revoked.
-        if token.strip().startswith(_CLUSTER_KEY_PREFIX):
-            raise ValueError(
-                f"the cluster key's token is not sent to {endpoint} without TLS; pass `tls_ca`"
-            )
-        if not is_allowed:
-            raise ValueError(
-                f"the token is not sent to {endpoint} without TLS; pass `tls_ca`, or "
-                "`token_without_tls=True` to let the network read it"
-            )
+    def context(self, *, for_grpc: bool) -> ssl.SSLContext:
+        # If gevent has patched `ssl` since, the old contexts would make sockets that block it.
+        if type(self._raw) is not ssl.SSLContext:
+            self._load()
+        return self._grpc if for_grpc else self._raw
 
+    def _load(self) -> None:
+        grpc = self._new_context()
+        grpc.set_alpn_protocols(["h2"])
+        self._grpc = grpc
+        self._raw = self._new_context()
 
-def _is_loopback(host: str) -> bool:
-    """Other names do not count even if they resolve to loopback, because that can change."""
-    try:
-        address = ipaddress.ip_address(host.strip("[]"))
-    except ValueError:
-        return host.lower() == "localhost"
-    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped:
-        return address.ipv4_mapped.is_loopback
-    return address.is_loopback
+    def _new_context(self) -> ssl.SSLContext:
+        # `create_default_context` also refuses a private CA that lacks optional extensions, which
+        # the nodes and the other clients accept. This one checks the chain and the name as well.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if self._ca:
+            context.load_verify_locations(self._ca)
+        else:
+            context.load_default_certs()
+        if self._cert:
+            context.load_cert_chain(self._cert, self._key or None)
+        return context
 
 
 class Dialer:
     def __init__(
-        self, tls: grpc.ChannelCredentials | None, token: str | None, *, bulk: bool
+        self, tls: Tls | None, token: str | None, *, token_without_tls: bool, bulk: bool
     ) -> None:
+        self.is_bulk = bulk
         self._tls = tls
+        self._token = token if token is None else token.strip()
+        self._token_without_tls = token_without_tls
         self._headers: dict[str, str] = {}
         if bulk:
             self._headers["kvorum-priority"] = "bulk"
-        if token is not None:
-            # gRPC's own error would quote the token.
-            if not re.fullmatch(r"[!-~]+", token.strip()):
-                raise ValueError(
-                    "the token is empty or malformed; use one from `kvctl user create`"
-                )
-            self._headers["authorization"] = f"Bearer {token.strip()}"
+        if self._token is not None:
+            if not re.fullmatch(r"[!-~]+", self._token):
+                raise ValueError("`token` is empty or malformed; pass the whole token of a user")
+            self._headers["authorization"] = f"Bearer {self._token}"
 
-    def connect(self, endpoint: str) -> grpc.Channel:
-        if self._tls is None:
-            return grpc.insecure_channel(endpoint, _OPTIONS)
-        return grpc.secure_channel(endpoint, self._tls, _OPTIONS)
+    @property
+    def has_reached_cluster(self) -> bool:
+        return _CLUSTER_HEADER in self._headers
 
-    def headers(self) -> tuple[tuple[str, str], ...]:
-        return tuple(self._headers.copy().items())
+    def headers(self) -> dict[str, str]:
+        return self._headers.copy()
 
-    def accepts(self, response_headers: dict[str, str]) -> bool:
-        """Whether a node is ready, and belongs to the first cluster that has responded.
+    def check_address(self, address: Address) -> None:
+        """Raises `ValueError` if a connection would show the token to the network."""
+        if self._token is None or self._tls is not None or address.is_loopback:
+            return
+        # No option covers the cluster key's token: it has all rights and cannot be revoked.
+        if self._token.startswith(_CLUSTER_KEY_PREFIX):
+            raise ValueError(
+                f"the cluster key's token is not sent to {address} without TLS; pass `tls_ca`"
+            )
+        if not self._token_without_tls:
+            raise ValueError(
+                f"the token is not sent to {address} without TLS; pass `tls_ca`, or "
+                "`token_without_tls=True` to let the network read it"
+            )
 
-        A reused address can lead to another cluster, which must not get this client's writes.
-        """
-        cluster = response_headers.get(_CLUSTER_HEADER)
-        if cluster is None:
-            return True
-        return cluster != "" and self._headers.setdefault(_CLUSTER_HEADER, cluster) == cluster
+    async def open_raw(self, io: Io, address: Address, deadline: float) -> Stream | None:
+        """Opens a session on the raw TCP transport. Returns None if the endpoint lacks that."""
+        framing = RawFraming(self.headers())
+        stream = await self._connect(io, address, framing, deadline)
+        try:
+            await self._open(stream, deadline)
+        except TlsExpectedError:
+            raise
+        except ConnectionError:
+            if framing.has_preface:
+                raise
+            return None
+        return stream
+
+    async def open_grpc(
+        self, io: Io, address: Address, method: str, request: bytes | None, deadline: float
+    ) -> Stream:
+        url = f"{'https' if self._tls else 'http'}://{address}/kvorum.v1.{method}"
+        stream = await self._connect(
+            io, address, GrpcFraming(url, self.headers(), request), deadline
+        )
+        await self._open(stream, deadline)
+        return stream
+
+    def explain(self, address: Address, failure: OSError) -> RejectedError:
+        """The error for a call that has failed, if it was a read or has not been sent."""
+        if isinstance(failure, TlsExpectedError):
+            return UnavailableError(f"{address} speaks TLS and this client does not; {_TLS_REMEDY}")
+        if isinstance(failure, ssl.SSLCertVerificationError):
+            return UnavailableError(
+                f"the certificate of {address} is not trusted ({failure.verify_message}); pass its "
+                "CA in `tls_ca`, and use a host name that it has"
+            )
+        if isinstance(failure, ssl.SSLError):
+            return UnavailableError(
+                f"TLS with {address} has failed ({failure}); does it serve TLS?"
+            )
+        if isinstance(failure, TimeoutError):
+            return UnavailableError(f"{address} did not respond in time")
+        if not isinstance(failure, EndedError):
+            return UnavailableError(f"{address}: {failure}")
+        return self.advise(from_status(failure.code, f"{address}: {failure}"))
+
+    def advise[E: Error](self, error: E) -> E:
+        """Replaces a node's advice on credentials, which names the options of `kvctl`."""
+        if not isinstance(error, UnauthenticatedError | PermissionDeniedError):
+            return error
+        has_certificate = self._tls is not None and self._tls.has_certificate
+        remedies = []
+        if self._token is None and not has_certificate:
+            remedies.append("pass `token` or `tls_cert`")
+        if self._tls is None and isinstance(error, UnauthenticatedError):
+            remedies.append("pass `tls_ca` if the cluster requires TLS")
+        if remedies:
+            facts, _, _ = str(error).partition("; ")
+            error.args = (f"{facts}; {', and '.join(remedies)}",)
+        return error
+
+    async def _connect(self, io: Io, address: Address, framing: Framing, deadline: float) -> Stream:
+        tls = self._tls.context(for_grpc=isinstance(framing, GrpcFraming)) if self._tls else None
+        link = await io.connect(address.host, address.port, tls, deadline - time.monotonic())
+        return Stream(link, framing)
+
+    async def _open(self, stream: Stream, deadline: float) -> None:
+        try:
+            await stream.flush(deadline - time.monotonic())
+            cluster = (await stream.accepted(deadline)).get(_CLUSTER_HEADER, "")
+            # A reused address can lead to another cluster, which must not get this client's writes.
+            if not cluster or self._headers.setdefault(_CLUSTER_HEADER, cluster) != cluster:
+                raise ConnectionError("the node is not ready, or is in another cluster")
+        except BaseException:
+            stream.link.close()
+            raise

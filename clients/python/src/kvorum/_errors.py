@@ -2,8 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-import grpc
-
+from ._framing import Code
 from ._proto import kv_pb2
 
 if TYPE_CHECKING:
@@ -31,6 +30,10 @@ class RateLimitedError(UnavailableError):
 
     retry_after: float = 0
     """The seconds to wait."""
+
+
+class KeyspaceFullError(RejectedError):
+    """The keyspace has reached its size limit. Delete keys, or raise the limit."""
 
 
 class InvalidRequestError(RejectedError):
@@ -84,6 +87,8 @@ def from_response(error: kv_pb2.Error, endpoint: str, *, is_write: bool) -> Erro
         return InvalidRequestError(message)
     if error.kind == error.PRECONDITION:
         return PreconditionError(message)
+    if error.cause == kv_pb2.CAUSE_KEYSPACE_FULL and error.kind == error.OVERLOADED:
+        return KeyspaceFullError(message)
     if error.retry_after_ms:
         limited = RateLimitedError(message)
         limited.retry_after = error.retry_after_ms / 1000
@@ -94,18 +99,18 @@ def from_response(error: kv_pb2.Error, endpoint: str, *, is_write: bool) -> Erro
     return UnavailableError(message)
 
 
-_BY_STATUS: dict[grpc.StatusCode, type[RejectedError]] = {
-    grpc.StatusCode.UNAUTHENTICATED: UnauthenticatedError,
-    grpc.StatusCode.PERMISSION_DENIED: PermissionDeniedError,
-    grpc.StatusCode.INVALID_ARGUMENT: InvalidRequestError,
-    grpc.StatusCode.FAILED_PRECONDITION: PreconditionError,
-    grpc.StatusCode.OUT_OF_RANGE: CursorExpiredError,
+_BY_STATUS: dict[int, type[RejectedError]] = {
+    Code.UNAUTHENTICATED: UnauthenticatedError,
+    Code.PERMISSION_DENIED: PermissionDeniedError,
+    Code.INVALID_ARGUMENT: InvalidRequestError,
+    Code.FAILED_PRECONDITION: PreconditionError,
+    Code.OUT_OF_RANGE: CursorExpiredError,
 }
 
 
-def from_status(status: grpc.RpcError, endpoint: str) -> RejectedError:
+def from_status(code: int, message: str) -> RejectedError:
     """The end of a stream, as the error of a read or of a request that was never sent."""
-    return _BY_STATUS.get(status.code(), UnavailableError)(f"{endpoint}: {status.details()}")
+    return _BY_STATUS.get(code, UnavailableError)(message)
 
 
 def only_value(entry: Entry) -> bytes | None:

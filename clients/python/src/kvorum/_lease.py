@@ -9,7 +9,7 @@ import time
 from typing import TYPE_CHECKING
 
 from ._errors import Error, LockLostError
-from ._waiting import Waiter
+from ._io import finish
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
@@ -54,9 +54,12 @@ class Lease:
             why = "has expired, or its key was changed"
         return LockLostError(f"the lock {self._name!r} {why}")
 
-    async def renew(self, timeout: float | None) -> None:
+    async def renew(self) -> None:
+        await self._renew_with(self._client, None)
+
+    async def _renew_with(self, client: AsyncClient, timeout: float | None) -> None:
         started = time.monotonic()
-        if await self._client.compare_and_set(
+        if await client.compare_and_set(
             self._name, self.holder, self.holder, ttl=self._ttl, timeout=timeout
         ):
             # The holder's own renewal and the thread's may end in either order.
@@ -65,29 +68,29 @@ class Lease:
         elif not self.has_ended:
             self.is_taken = True
 
-    async def renew_if_due(self) -> None:
+    async def renew_if_due(self, client: AsyncClient | None = None) -> None:
         """Renews after a third of the TTL, and keeps a failure for `loss`."""
         if self._seconds_until_due() > 0:
             return
         try:
             # A renewal that hangs must leave time for another.
-            await self.renew(self._ttl / 4)
+            await self._renew_with(client or self._client, self._ttl / 4)
         except Error as error:
             self._failure = error
 
-    def renew_in_background(self, waiter: Waiter) -> None:
+    def renew_in_background(self) -> None:
         """Uses a thread also for asyncio, so that a holder that blocks its loop keeps the lock."""
-        name = "kvorum-lock"
-        threading.Thread(target=self._keep_renewing, args=[waiter], name=name, daemon=True).start()
+        threading.Thread(target=self._keep_renewing, name="kvorum-lock", daemon=True).start()
 
-    def _keep_renewing(self, waiter: Waiter) -> None:
+    def _keep_renewing(self) -> None:
+        client = self._client._blocking()
         # This goes on when `is_held` has become false. The holder may still be at work, and a late
         # renewal that succeeds keeps a second holder out.
         while not self.is_taken:
             if self._ended.wait(max(self._seconds_until_due(), self.pause)):
                 return
             try:
-                waiter.run(self.renew_if_due())
+                finish(self.renew_if_due(client))
             except RuntimeError as error:
                 # The client is closed.
                 self._failure = error

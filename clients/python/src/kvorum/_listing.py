@@ -1,16 +1,15 @@
 """Scans and ranges, which fetch a page whenever the last one is used up."""
 
 import collections
+import dataclasses
 import re
 from collections.abc import Awaitable, Callable
 
 from ._cursor import Cursor
+from ._errors import PreconditionError
+from ._placement import FIRST_SINGLE
 from ._proto import kv_pb2
 from ._results import Entry, decode_value
-from ._session import operation_of
-
-_SINGLE = 2
-"""A cursor's placement is this plus the partition, if all keys are in one."""
 
 
 class AsyncListing:
@@ -19,6 +18,7 @@ class AsyncListing:
     def __init__(
         self,
         fetch: Callable[[kv_pb2.Request], Awaitable[kv_pb2.Response]],
+        read: Callable[[bytes], Awaitable[Entry]],
         request: kv_pb2.Request,
         limit: int | None,
         position: str,
@@ -28,6 +28,7 @@ class AsyncListing:
         self.position = position
         """Pass it to the same call, in any process, to continue behind the last entry."""
         self._fetch = fetch
+        self._read = read
         self._request = request
         self._left = limit
         self._entries: collections.deque[Entry] = collections.deque()
@@ -68,25 +69,52 @@ class AsyncListing:
             self._request.scan.cursor.CopyFrom(cursor)
 
     async def _fetch_page(self) -> None:
-        operation_of(self._request).limit = self._left or 0
-        response = await self._fetch(self._request)
+        response = await self._fetch_response()
+        is_range = response.HasField("range")
+        # The position moves only after the last request, so that an error skips no entry.
+        entries = await self._decode(response.range if is_range else response.scan)
         page: kv_pb2.RangeResponse | kv_pb2.ScanResponse
-        if response.HasField("range"):
+        if is_range:
             page = response.range
             self._request.range.after = page.next
         else:
             page = response.scan
             partition = self._request.scan.cursor.partition
-            if page.placement >= _SINGLE:
-                partition = page.placement - _SINGLE
+            if page.placement >= FIRST_SINGLE:
+                partition = page.placement - FIRST_SINGLE
             self._page_name = f"{page.placement}.{partition}"
             self._request.scan.cursor.CopyFrom(page.next)
         self._is_complete = not page.HasField("next")
         if self._left is not None:
-            self._left -= len(page.rows)
+            self._left -= len(entries)
         if page.HasField("snapshot"):
             self._cursor = self._cursor or Cursor(page.snapshot)
             self._cursor.extend(page.snapshot)
+        self._entries.extend(entries)
+
+    async def _fetch_response(self) -> kv_pb2.Response:
+        operation = self._request.range if self._request.HasField("range") else self._request.scan
+        operation.limit = self._left or 0
+        operation.roots = False
+        try:
+            return await self._fetch(self._request)
+        except PreconditionError:
+            if operation.keys_only:
+                raise
+        # A value may be too large for a page. Its root, which stands for it, always fits.
+        operation.roots = True
+        return await self._fetch(self._request)
+
+    async def _decode(self, page: kv_pb2.RangeResponse | kv_pb2.ScanResponse) -> list[Entry]:
+        entries = []
         for row in page.rows:
             values = [decode_value(version) for version in row.versions]
-            self._entries.append(Entry(key=row.key, values=values, is_sloppy=page.replicas.sloppy))
+            if any(value.omitted for value in values):
+                # Smaller values have roots too, and can be read whole.
+                try:
+                    values = (await self._read(row.key)).values
+                except PreconditionError:
+                    values = [dataclasses.replace(value, data=b"") for value in values]
+            if values or not row.versions:
+                entries.append(Entry(key=row.key, values=values, is_sloppy=page.replicas.sloppy))
+        return entries

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal
 
-from ._errors import SiblingsError
+from ._errors import PreconditionError, SiblingsError, only_value
 from ._proto import kv_pb2
 
 
@@ -18,6 +18,11 @@ class Value:
     """In seconds since the Unix epoch."""
     value_type: int
     """0 for plain bytes. Otherwise `data` encodes a Redis collection, which `put` can copy."""
+
+    @property
+    def omitted(self) -> bool:
+        """Whether a listing has left `data` empty, because the value has more than 1 MiB."""
+        return bool(self.value_type & kv_pb2.VALUE_TYPE_ROOT)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +52,17 @@ class Entry:
     @property
     def newest(self) -> bytes | None:
         """The newest value, whatever its siblings are. A write with `context` replaces them too."""
+        if self.omitted:
+            raise PreconditionError(
+                f"{self.key!r} has more than 1 MiB; skip the entries that are `omitted`, and read "
+                "them with a Redis client"
+            )
         return self.values[0].data if self.values else None
+
+    @property
+    def omitted(self) -> bool:
+        """Whether a listing has left the value out, because it has more than 1 MiB."""
+        return any(value.omitted for value in self.values)
 
     @property
     def version(self) -> int:
@@ -92,11 +107,27 @@ class Event:
     type: Literal["put", "delete", "expire"]
     key: bytes
     value: bytes | None
+    """None unless the type is "put", and the value is not `omitted`."""
+    omitted: bool
+    """Whether a put lacks its value: with `keys_only`, or for a large Redis value."""
     value_type: int
     expires_at: float | None
     version: int
     """The same for all changes of a transaction."""
     ends_transaction: bool
+
+
+def decode_entry(key: bytes, got: kv_pb2.GetResponse) -> Entry:
+    values = [decode_value(version) for version in got.versions]
+    return Entry(key=key, values=values, context=got.context, is_sloppy=got.replicas.sloppy)
+
+
+def plain_value(key: bytes, got: kv_pb2.GetResponse) -> bytes | None:
+    """The result of a `get`. The usual ones need no `Entry`."""
+    versions = got.versions
+    if len(versions) == 1 and (only := versions[0]).value_type == kv_pb2.VALUE_TYPE_STRING:
+        return only.value
+    return only_value(decode_entry(key, got)) if versions else None
 
 
 def decode_value(version: kv_pb2.Version) -> Value:

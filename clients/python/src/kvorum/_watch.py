@@ -1,64 +1,30 @@
 """Watches, which move to another node without losing or repeating a change."""
 
+import asyncio
 import collections
 import math
-import queue
-import threading
+import os
 import time
 import weakref
-from concurrent.futures import Future
-from typing import Any, Literal
+from typing import Literal
 
-import grpc
+from google.protobuf.message import DecodeError
 
 from ._arguments import Seconds, to_seconds
 from ._cursor import Cursor
-from ._errors import RejectedError, UnavailableError, from_status
+from ._errors import UnavailableError
+from ._io import Io, backoff
 from ._nodes import Nodes
+from ._pool import Node
 from ._proto import kv_pb2
 from ._results import Event, decode_value
-from ._waiting import backoff
+from ._stream import Stream
 
-_FIRST_PATIENCE = 5.0
+_PATIENCE = 5.0
 """A node sends a heartbeat every two seconds."""
-_Received = Future[kv_pb2.WatchResponse | RejectedError]
-
-
-class _Stream:
-    """A watch on one node. Its thread reads one response at a time, when it is asked to."""
-
-    def __init__(self, nodes: Nodes, request: kv_pb2.WatchRequest) -> None:
-        self.endpoint = nodes.current()
-        self._dialer = nodes.dialer
-        self._channel = nodes.dialer.connect(self.endpoint)
-        self._call: Any = self._channel.unary_stream(
-            "/kvorum.v1.Strong/Watch",
-            kv_pb2.WatchRequest.SerializeToString,
-            kv_pb2.WatchResponse.FromString,
-        )(request, metadata=nodes.dialer.headers())
-        self._wanted: queue.SimpleQueue[_Received | None] = queue.SimpleQueue()
-        self.read_next()
-        threading.Thread(target=self._run, name="kvorum-watch", daemon=True).start()
-
-    def read_next(self) -> None:
-        self.next: _Received = Future()
-        self.waiting_since = time.monotonic()
-        self._wanted.put(self.next)
-
-    def close(self) -> None:
-        self._call.cancel()
-        self._wanted.put(None)
-
-    def _run(self) -> None:
-        with self._channel:
-            if not self._dialer.accepts(dict(self._call.initial_metadata() or ())):
-                self._call.cancel()
-            ended = UnavailableError(f"{self.endpoint} has ended the watch")
-            while wanted := self._wanted.get():
-                try:
-                    wanted.set_result(next(self._call, ended))
-                except grpc.RpcError as status:
-                    wanted.set_result(from_status(status, self.endpoint))
+_FIRST_OPEN_TIMEOUT = 1.0
+_CLOSE_INTERVAL = 0.1
+"""How often a waiting watch checks whether another thread or task has closed it."""
 
 
 class AsyncWatch:
@@ -68,16 +34,22 @@ class AsyncWatch:
     further after that, and after a cancellation.
     """
 
-    def __init__(self, nodes: Nodes, request: kv_pb2.WatchRequest, timeout: float) -> None:
+    def __init__(self, nodes: Nodes, io: Io, request: kv_pb2.WatchRequest, timeout: float) -> None:
         self._nodes = nodes
+        self._io = io
         self._request = request
         self._timeout = timeout
         self._events: collections.deque[kv_pb2.WatchEvent] = collections.deque()
         self._cursor = Cursor(request.cursor)
-        self._patience = _FIRST_PATIENCE
+        self._open_timeout = _FIRST_OPEN_TIMEOUT
         self._failing_since: float | None = None
         self._is_closed = False
-        self._connect()
+        self._is_reading = False
+        self._candidates: list[Node] = []
+        """The node in use, and those that have not been tried since."""
+        self._stream: Stream | None = None
+        self._owner: object = None
+        """The process and the event loop that have opened the stream."""
 
     @property
     def cursor(self) -> str:
@@ -92,11 +64,13 @@ class AsyncWatch:
                 return None
         event = self._events.popleft()
         self._cursor.advance(event.position)
-        return _decode_event(event)
+        return _decode_event(event, keys_only=self._request.keys_only)
 
     def close(self) -> None:
         self._is_closed = True
-        self._disconnect()
+        # Otherwise the reader closes the connection, which must not vanish under it.
+        if not self._is_reading:
+            self._disconnect()
 
     def __aiter__(self) -> AsyncWatch:
         return self
@@ -115,43 +89,73 @@ class AsyncWatch:
 
     async def _open(self) -> None:
         """Waits for the first response, which fixes the start."""
+        self._nodes.route(self._request.keyspace, None)
         try:
-            if not await self._receive(time.monotonic() + self._timeout + _FIRST_PATIENCE):
-                raise UnavailableError(f"{self._stream.endpoint} has not started the watch in time")
+            if not await self._receive(time.monotonic() + self._timeout + _PATIENCE):
+                raise UnavailableError("no node has started the watch in time")
         except BaseException:
             self.close()
             raise
 
-    def _connect(self) -> None:
-        self._stream = _Stream(self._nodes, self._request)
-        self._disconnect = weakref.finalize(self, self._stream.close)
-        self._disconnect.atexit = False
-
     async def _receive(self, deadline: float) -> bool:
         """Takes the next response, and returns whether one has come in time."""
+        self._is_reading = True
+        try:
+            return await self._receive_from_any_node(deadline)
+        except asyncio.CancelledError:
+            raise
+        except BaseException:
+            # An interrupt can come between a read and its decoding. The cursor is still right.
+            self._disconnect()
+            raise
+        finally:
+            self._is_reading = False
+            if self._is_closed or self._nodes.is_closed:
+                self.close()
+
+    async def _receive_from_any_node(self, deadline: float) -> bool:
         pauses = backoff(0.05, 1)
+        if self._owner != (os.getpid(), self._io.loop()):
+            self._disconnect()
         while not self._is_closed and not self._nodes.is_closed:
-            stream = self._stream
-            silent_at = stream.waiting_since + self._patience
-            await self._nodes.waiter.wait(stream.next, min(deadline, silent_at) - time.monotonic())
-            if stream.next.done():
-                received = stream.next.result()
-            elif deadline < silent_at:
-                return False
-            else:
-                received = UnavailableError(f"{stream.endpoint} sends no heartbeats")
-                # A large response on a slow link must get through in the end.
-                self._patience *= 1.5
-            if isinstance(received, kv_pb2.WatchResponse):
-                self._take(received)
-                return True
-            if not isinstance(received, UnavailableError):
-                raise received
-            await self._nodes.waiter.sleep(min(next(pauses), deadline - time.monotonic()))
-            if not self._is_closed and not self._nodes.is_closed:
-                self._fail_over(received)
-        self.close()
+            try:
+                stream = self._stream or await self._connect()
+                message = await stream.receive(min(deadline - time.monotonic(), _CLOSE_INTERVAL))
+                if message is not None:
+                    self._take(kv_pb2.WatchResponse.FromString(message))
+                    return True
+                if time.monotonic() - stream.heard_at >= _PATIENCE:
+                    raise TimeoutError
+            except DecodeError:
+                self._fail_over(ConnectionError("the node has sent a malformed response"))
+            except OSError as failure:
+                self._fail_over(failure)
+                await self._io.sleep(min(next(pauses), deadline - time.monotonic()))
+            if time.monotonic() >= deadline:
+                break
         return False
+
+    async def _connect(self) -> Stream:
+        now = time.monotonic()
+        if not self._candidates:
+            route = self._nodes.route(self._request.keyspace, self._request.key or None)
+            self._candidates = route.in_order(now, for_leader=False)
+        address = self._candidates[0].address
+        request = self._request.SerializeToString()
+        deadline = now + min(self._open_timeout, self._timeout)
+        stream = await self._nodes.dialer.open_grpc(
+            self._io, address, "Strong/Watch", request, deadline
+        )
+        self._owner = (os.getpid(), self._io.loop())
+        self._close_stream = weakref.finalize(self, stream.link.close)
+        self._close_stream.atexit = False
+        self._stream = stream
+        return stream
+
+    def _disconnect(self) -> None:
+        if self._stream is not None:
+            self._stream = None
+            self._close_stream()
 
     def _take(self, response: kv_pb2.WatchResponse) -> None:
         self._events.extend(response.events)
@@ -159,34 +163,41 @@ class AsyncWatch:
             self._cursor = Cursor(response.cursor)
         # The next node continues behind the events that are here already.
         self._request.cursor.CopyFrom(response.cursor)
-        if response.events or self._failing_since is None:
-            self._patience = _FIRST_PATIENCE
         self._failing_since = None
-        self._stream.read_next()
+        self._open_timeout = _FIRST_OPEN_TIMEOUT
 
-    def _fail_over(self, failure: UnavailableError) -> None:
+    def _fail_over(self, failure: OSError) -> None:
+        """Moves to the next node, or raises the error if that cannot help or has taken too long."""
+        error = self._nodes.dialer.explain(self._candidates.pop(0).address, failure)
+        if isinstance(failure, TimeoutError) and self._stream is None:
+            # If all nodes are slow, one must get through in the end.
+            self._open_timeout *= 2
         self._disconnect()
-        self._nodes.leave(self._stream.endpoint)
-        self._connect()
+        if not isinstance(error, UnavailableError):
+            raise error from None
         if self._failing_since is None:
             self._failing_since = time.monotonic()
         elif time.monotonic() - self._failing_since >= self._timeout:
             self._failing_since = None
-            raise failure
+            raise error from None
 
 
-def _decode_event(event: kv_pb2.WatchEvent) -> Event:
+def _decode_event(event: kv_pb2.WatchEvent, *, keys_only: bool) -> Event:
     kind: Literal["put", "delete", "expire"] = "delete"
     if event.HasField("value"):
         kind = "put"
     elif event.type == event.EXPIRE:
         kind = "expire"
     value = decode_value(event.value)
+    # A large string comes as its root. A large collection comes empty, which no stored one is.
+    is_empty_collection = value.value_type != kv_pb2.VALUE_TYPE_STRING and not value.data
+    omitted = kind == "put" and (keys_only or value.omitted or is_empty_collection)
     return Event(
         type=kind,
         key=event.key,
-        value=value.data if kind == "put" else None,
-        value_type=value.value_type,
+        value=value.data if kind == "put" and not omitted else None,
+        omitted=omitted,
+        value_type=value.value_type & ~kv_pb2.VALUE_TYPE_ROOT,
         expires_at=value.expires_at,
         version=event.version,
         ends_transaction=event.ends_transaction,

@@ -1,6 +1,6 @@
 //! The package `kvorum`: its own tests, and those that need a secured cluster or dying nodes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::PROJECT;
@@ -20,8 +20,13 @@ pub(crate) fn python(cluster: &Cluster) -> Command {
 #[ignore = "cargo xtask ci runs it"]
 fn its_own_tests_pass() {
     let cluster = Cluster::start(3, &SMALL);
-    for file in ["test_calls.py", "test_faults.py", "test_package.py"] {
+    let mut path = vec![Path::new(PROJECT).join("clients/python/src")];
+    // CI installs the lowest declared versions of the dependencies there.
+    path.extend(std::env::var_os("KVORUM_TEST_PYTHON_LOWEST").map(PathBuf::from));
+    for subject in ["calls", "cart", "faults", "package", "servers"] {
+        let file = format!("test_{subject}.py");
         let mut pytest = python(&cluster);
+        pytest.env("PYTHONPATH", std::env::join_paths(&path).unwrap());
         pytest.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
         pytest.arg(Path::new(PROJECT).join("clients/python/tests").join(file));
         succeed(pytest);

@@ -17,9 +17,10 @@ for credentials in [{"token": token}, {"tls_cert": cert, "tls_key": key}]:
             client.in_keyspace("other").put("k", "v")
 
 for credentials in [{"tls_ca": ca}, {"tls_ca": ca, "token": "wrong"}, {"token": token}]:
-    with pytest.raises(kvorum.UnauthenticatedError):
+    with pytest.raises(kvorum.UnauthenticatedError) as raised:
         kvorum.Client(endpoint, timeout=40, **credentials).put("k", "v")
+    assert "--" not in str(raised.value), "the advice names an option of kvctl"
 
-# The node's certificate is from no public CA.
-with pytest.raises(kvorum.UnavailableError):
-    kvorum.Client(endpoint, tls=True, token=token, timeout=1).put("k", "v")
+# The node's certificate is from no public CA, and no retry changes that.
+with pytest.raises(kvorum.UnavailableError, match="tls_ca"):
+    kvorum.Client(endpoint, tls=True, token=token, timeout=86_400).put("k", "v")
