@@ -245,7 +245,9 @@ fn a_protected_source_is_read_and_mistakes_are_explained() {
 
     let import = format!("import redis://copier:s3cret@{address} --ttl 1h");
     assert_fails(&kvctl(&cluster, &import), 4, "give its user +info, or pass --accept-loss");
-    let shard = RedisServer::start_with(&["--cluster-enabled", "yes"]);
+    // The default for this port, 10,000 above the other, may be taken.
+    let bus = free_port().to_string();
+    let shard = RedisServer::start_with(&["--cluster-enabled", "yes", "--cluster-port", &bus]);
     let import_shard = format!("import redis://{}", shard.address);
     assert_fails(&kvctl(&cluster, &import_shard), 4, "every primary, each with --cluster-node");
     run(&cluster, &format!("{import_shard} --cluster-node"));

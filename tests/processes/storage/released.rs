@@ -106,20 +106,28 @@ fn start_all_but(cluster: &mut Cluster, except: &[&str]) {
     nodes.iter_mut().for_each(|node| node.wait_until_ready());
 }
 
-/// Waits until the three replicas agree on each of the keys `{prefix}1` to `{prefix}{keys}`.
-fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
-    // The tombstones are older than the grace period, so they may have been purged already.
-    let is_stored = |it: &WhyReplica| it.found || prefix == "deleted" && it.error.is_none();
+/// Waits until each of the keys `{prefix}1` to `{prefix}{keys}` has three replicas that respond and
+/// meet a condition.
+fn wait_for_replicas(
+    cluster: &Cluster,
+    prefix: &str,
+    keys: usize,
+    condition: impl Fn(&[WhyReplica]) -> bool,
+) {
     for key in (1..=keys).map(|number| format!("{prefix}{number}")) {
-        wait_for(&format!("the replicas of {key} agree"), || {
+        wait_for(&format!("the replicas of {key} are up to date"), || {
             let why = block_on(async { client(cluster, &["n1"]).admin().why(key.clone()).await })
                 .unwrap();
-            let agreeing = why.replicas.iter().filter(|replica| {
-                is_stored(replica) && replica.versions == why.replicas[0].versions
-            });
-            (agreeing.count() == 3).then_some(())
+            let responding = why.replicas.iter().filter(|replica| replica.error.is_none());
+            (responding.count() == 3 && condition(&why.replicas)).then_some(())
         });
     }
+}
+
+fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
+    wait_for_replicas(cluster, prefix, keys, |replicas| {
+        replicas.iter().all(|replica| replica.found && replica.versions == replicas[0].versions)
+    });
 }
 
 #[test]
@@ -162,7 +170,11 @@ fn data_directories_of_commit_2819341_open_without_loss() {
         (hints["hints"] == json!([]) && hints["silent"] == json!([])).then_some(())
     });
     wait_until_replicas_agree(&cluster, "missed", 50);
-    wait_until_replicas_agree(&cluster, "deleted", 50);
+    // The tombstones are older than the grace period, and a replica that misses the end of a
+    // checkpoint purges its own only with a later one. So they need not agree.
+    wait_for_replicas(&cluster, "deleted", 50, |replicas| {
+        replicas.iter().flat_map(|replica| &replica.versions).all(|version| version.tombstone)
+    });
     // Had the stored hints been lost, anti-entropy would have fetched all of these keys.
     let fetched = cluster.node("n3").metric("kvorum_repair_keys_total");
     assert!(fetched < 100.0, "n3 has fetched {fetched} keys");
