@@ -36,7 +36,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     })?;
     step("docs", || lint_docs(root))?;
     let skip_log = NamedTempFile::new()?;
-    let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
+    let run = |command: &mut Command| run_tests(command.env("TESTS_SKIP_LOG", skip_log.path()));
     // Naming `--lib` adds the unit tests of `lsm`, and leaves out the doc tests.
     step("default tests", || run(tests(root)?.args(["--lib", "--tests"])))?;
     step("doc tests", || run(tests(root)?.arg("--doc")))?;
@@ -52,6 +52,16 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     let count = skipped.lines().count();
     println!("{skipped}tests skipped for lack of a privilege or kernel feature: {count}");
     Ok(())
+}
+
+/// If process tests fail, repeats their messages at the end of the output.
+fn run_tests(command: &mut Command) -> Result<()> {
+    let panic_log = NamedTempFile::new()?;
+    let result = cargo::run(command.env("TESTS_PANIC_LOG", panic_log.path()));
+    if result.is_err() {
+        print!("{}", std::fs::read_to_string(panic_log.path())?);
+    }
+    result
 }
 
 /// Fails on a warning of rustdoc, such as a broken link.

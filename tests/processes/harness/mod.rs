@@ -50,12 +50,14 @@ pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time for a whole command, which may send thousands of requests.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
+const MAX_LOGGED_CHARS: usize = 800;
 
 /// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
 /// binaries of other packages. `TESTS_PROGRAMS` names a directory to take them from instead.
 pub(crate) fn binaries() -> &'static Path {
     static BINARIES: OnceLock<PathBuf> = OnceLock::new();
     BINARIES.get_or_init(|| {
+        log_panics();
         if let Some(directory) = std::env::var_os("TESTS_PROGRAMS") {
             return directory.into();
         }
@@ -84,6 +86,21 @@ pub(crate) fn binaries() -> &'static Path {
         assert!(build.status().unwrap().success(), "the binaries do not build");
         directory
     })
+}
+
+/// Copies the message of each failed test to the file that `TESTS_PANIC_LOG` names. CI prints that
+/// last, because the test's own output goes on with the state of all its nodes.
+fn log_panics() {
+    let Some(path) = std::env::var_os("TESTS_PANIC_LOG") else { return };
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let message: String = panic.to_string().chars().take(MAX_LOGGED_CHARS).collect();
+        let line = format!("{} {message}\n", std::thread::current().name().unwrap_or("a thread"));
+        if let Ok(mut log) = std::fs::File::options().append(true).open(&path) {
+            let _ = log.write_all(line.as_bytes());
+        }
+        print(panic);
+    }));
 }
 
 /// A command for one of the binaries, with all `KVORUM_*` environment variables removed.
