@@ -78,8 +78,12 @@ impl World {
         let left_bytes = self.collect_fills();
         self.set_limit(u64::from(CACHED_KEYS) * row_bytes + left_bytes, None);
         self.access(0..CACHED_KEYS, Access::Write);
-        self.access(0..HOT_KEYS, Access::Read);
-        self.run_to(self.env.now + HANDOVER);
+        // Leadership may still return to the preferred replica, which forgets the uses since the
+        // last save. So the keys are used more than once, as hot keys are.
+        for _ in 0..2 {
+            self.access(0..HOT_KEYS, Access::Read);
+            self.run_to(self.env.now + HANDOVER);
+        }
 
         let partition = self.strong_run().clients.partition_of(&first.key());
         let replicas = self.complete_replicas(partition);
