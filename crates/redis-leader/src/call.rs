@@ -100,6 +100,9 @@ pub struct GroupCall {
     /// have the token in place of its value.
     #[prost(message, repeated, tag = "35")]
     pub downloaded: Vec<StandIn>,
+    /// For a large call, a random number with which its caller has asked for [`Mode::Admission`].
+    #[prost(fixed64, optional, tag = "40")]
+    pub ticket: Option<u64>,
 }
 
 /// A short string that takes the place of a large one in commands and replies.
@@ -168,6 +171,8 @@ pub enum Mode {
     /// The pipelines of several connections. Each runs until one of its commands would delay the
     /// other pipelines.
     Combined = 4,
+    /// Runs no command, and asks whether the large call with the same ticket may be sent now.
+    Admission = 5,
 }
 
 #[derive(Clone, Message)]
@@ -208,7 +213,7 @@ impl Stamp {
 #[derive(Clone, Message)]
 pub struct Output {
     /// `None` if nothing has run because the replies need more memory than the caller has reserved.
-    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14, 32")]
+    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14, 32, 40")]
     pub verdict: Option<Verdict>,
     /// The memory that the replies need, including any that exceeded the caller's reservation.
     #[prost(uint64, tag = "7")]
@@ -263,6 +268,9 @@ pub enum Verdict {
     /// The first unit would return these strings. The caller reads their pages, and calls again.
     #[prost(message, tag = "32")]
     Unread(LargeStrings),
+    /// The large calls of other tickets come first.
+    #[prost(message, tag = "40")]
+    NotAdmitted(()),
 }
 
 impl From<Verdict> for Output {

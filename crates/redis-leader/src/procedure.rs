@@ -46,7 +46,8 @@ pub(crate) struct CallProcedure {
 /// read epoch ([`Transaction::turn`]) is unchanged.
 #[derive(Debug)]
 struct Progress {
-    read_epoch: u64,
+    /// `None` once the results have been discarded.
+    read_epoch: Option<u64>,
     scope: Scope,
     input: ProcedureInput,
     trail: Trail,
@@ -64,7 +65,7 @@ impl Procedure for CallProcedure {
         // If the read epoch has changed, other transactions may have changed the rows that the
         // units have read. Discard the results and the worker, and check the watched keys again.
         let is_valid = |progress: &Progress| {
-            progress.read_epoch == rows.turn() || self.leader.omits(Mutant::KeepProgress)
+            progress.read_epoch == Some(rows.turn()) || self.leader.omits(Mutant::KeepProgress)
         };
         let mut progress = match self.progress.take() {
             Some(progress) if is_valid(&progress) => progress,
@@ -107,12 +108,28 @@ impl Procedure for CallProcedure {
             progress.output.footprint = Some(progress.trail.footprint(rows, input));
         }
         rows.charge(((INLINE.remaining() - progress.budget.remaining()) / STEPS_PER_BYTE) as usize);
-        Ok(progress.output.encode_to_vec().into())
+        let output = progress.output.encode_to_vec();
+        // The procedure lives until its commit, and would hold second copies of large values.
+        if self.call.ticket.is_some() {
+            progress.discard();
+        }
+        Ok(output.into())
+    }
+}
+
+impl Drop for CallProcedure {
+    fn drop(&mut self) {
+        if let Some(ticket) = self.call.ticket.filter(|_| self.call.mode() != Mode::Admission) {
+            self.leader.large_calls.end(ticket);
+        }
     }
 }
 
 impl CallProcedure {
     pub(crate) fn new(leader: Arc<Leader>, call: GroupCall, steps: Vec<Prepared>) -> Self {
+        if let Some(ticket) = call.ticket.filter(|_| call.mode() != Mode::Admission) {
+            leader.large_calls.begin(ticket);
+        }
         Self { leader, call, steps, progress: None }
     }
 
@@ -123,6 +140,12 @@ impl CallProcedure {
         rows: &mut Transaction<'_>,
         input: &ProcedureInput,
     ) -> Result<Option<Output>, Miss> {
+        if self.call.mode() == Mode::Admission
+            && let Some(ticket) = self.call.ticket
+            && !self.leader.large_calls.ask(ticket, input.unix_ms)
+        {
+            return Ok(Some(Verdict::NotAdmitted(()).into()));
+        }
         if self
             .steps
             .iter()
@@ -185,7 +208,7 @@ impl CallProcedure {
         // script that derives keys from those would otherwise ask for new locks without end.
         let continued = earlier.filter(|_| rows.is_continued());
         Progress {
-            read_epoch: rows.turn(),
+            read_epoch: Some(rows.turn()),
             scope: continued.unwrap_or_else(|| scope_of(&self.call, &self.leader, input)),
             input,
             trail: Trail::default(),
@@ -341,6 +364,13 @@ impl Progress {
         append(&mut self.done.writes, writes);
         self.done.messages.extend(messages);
         self.misses = 0;
+    }
+
+    /// Frees the results. If the journal evaluates the call again, it starts from the beginning.
+    fn discard(&mut self) {
+        self.read_epoch = None;
+        self.done = Evaluated::default();
+        self.output = Output::default();
     }
 
     /// Ends the call. `verdict` is returned only if no unit has run. Otherwise the call returns the

@@ -1,6 +1,7 @@
 //! The services that a leader needs from its environment. A node provides them with its storage
 //! engine and threads, and the simulator with deterministic substitutes.
 
+mod large_calls;
 mod rivals;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use kvorum_script::{Limits, Run};
 
 use crate::script_cache::ScriptCache;
 use crate::slow_unit::{SlowUnit, Worker};
+use large_calls::LargeCalls;
 use rivals::Rivals;
 
 /// What the evaluation of a unit needs, on any thread.
@@ -71,6 +73,7 @@ pub struct Leader {
     /// The most memory that one command may use.
     pub command_bytes: usize,
     pub(crate) rivals: Rivals,
+    pub(crate) large_calls: LargeCalls,
     mutant: Option<Mutant>,
 }
 
@@ -80,7 +83,8 @@ impl Leader {
         scripts: Arc<ScriptCache>,
         command_bytes: usize,
     ) -> Self {
-        Self { services, scripts, command_bytes, rivals: Rivals::default(), mutant: None }
+        let (rivals, large_calls) = (Rivals::default(), LargeCalls::default());
+        Self { services, scripts, command_bytes, rivals, large_calls, mutant: None }
     }
 
     /// Switches off one safety rule, for a test.

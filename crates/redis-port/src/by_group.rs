@@ -3,6 +3,7 @@
 
 mod blocking;
 pub(crate) mod joined_pipeline;
+mod large_call;
 mod large_string;
 pub(crate) mod ranges;
 mod request;

@@ -96,6 +96,24 @@ mod long {
         let scripts = each(9, "EVAL return(('x'):rep(1e4):rep(300)) 0");
         check(&cluster, &transaction(scripts), Some("EXECABORT"));
     }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_write_may_send_or_return_the_largest_string_but_not_both() {
+        let cluster = start(1, &["--memory", "64MiB"]);
+        let mut client = ready(&cluster.node("n1").redis);
+        let value = "v".repeat(4 << 20);
+        let write = format!("SETRANGE text 0 {value}");
+        let read = "GETRANGE text 0 -1".to_owned();
+        let refused = client.pipeline(&transaction(vec![write.clone(), read.clone()]));
+        refused[3].assert_error("in separate commands");
+        assert_eq!(client.run("EXISTS text"), Value::Integer(0));
+
+        assert_eq!(client.run(&write), Value::Integer(4 << 20));
+        let replies = client.pipeline(&transaction(vec!["APPEND log x".to_owned(), read]));
+        let Value::Array(replies) = &replies[3] else { panic!("{:?}", replies[3]) };
+        assert!(replies[1] == Value::bulk(&value));
+    }
 }
 
 mod acceptance {
@@ -143,6 +161,13 @@ mod acceptance {
             "MSET report #",
             "MGET report copy",
             "SET own@ #; GETDEL own@",
+            // These handle the string within their transactions.
+            "SETRANGE report 0 #",
+            "DEL copy; APPEND own@ #; DEL own@",
+            "COPY report copy REPLACE",
+            "EVAL return(redis.call('SET',KEYS[1],ARGV[1])) 1 report #",
+            "EVAL return(redis.call('GET',KEYS[1])) 1 report",
+            "MULTI; STRLEN report; GET report; INCR reads; EXEC",
         ] {
             let run = |node: &Node| {
                 let pipeline = pipeline.replace('@', &node.name).replace('#', &value);

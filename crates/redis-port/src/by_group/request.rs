@@ -23,7 +23,7 @@ use prost::Message;
 
 use super::large_string::{self, Strings};
 use super::ranges::{self, ANY_KEY};
-use super::wake_ups;
+use super::{large_call, wake_ups};
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
@@ -110,7 +110,13 @@ pub(crate) async fn run(
     for Prepared { command, args, .. } in &*steps {
         wake_ups::anticipate(db.shared(), db.database, command, args);
     }
-    let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
+    let call_bytes = call.encoded_len();
+    // Such a call usually needs a worker, and would have to travel twice to find that out.
+    if large_call::is_large(db, call_bytes) {
+        call.has_short_timeout = false;
+    }
+    let copies = VALUE_COPIES * call_bytes + key_bytes;
+    let max_reply_bytes = large_call::max_reply_bytes(limits, call_bytes, writes);
     let reply_bytes = if db.crosses_journals { CROSSING_REPLY_BYTES } else { size_of::<Reply>() };
     let mut cost = Cost::Request(copies + steps.len() * reply_bytes);
     let mut retry = db.retry();
@@ -125,14 +131,15 @@ pub(crate) async fn run(
         let permit = db.acquire(cost).await?;
         call.key = key.clone().unwrap_or(ANY_KEY);
         call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
-        call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
+        let reserved_bytes = permit.bytes.saturating_sub(copies) + permit.slack;
+        call.reply_bytes = reserved_bytes.min(max_reply_bytes) as u64;
         call.wants_footprint = call.wants_reads || writes && db.shared().tracker.is_active();
         if !call.has_short_timeout {
             call.sender = Some(db.client.sender());
         }
         let own_write = if writes { cache_mode.begin_write() } else { None };
         let result = match is_present(db, writes, creates, &retry).await {
-            Ok(true) => send(db, steps, &call, charged, needed, &retry).await,
+            Ok(true) => send(db, steps, &mut call, charged, needed, &retry).await,
             Ok(false) => db.admit(Right::Read).map(|()| Sent::NoDatabase),
             Err(fault) => Err(fault),
         };
@@ -238,8 +245,11 @@ pub(crate) async fn run(
                 call.starts_on_worker = true;
             }
             Some(Verdict::NeedsSpace(())) if call.lacks_space => may_use_reserve = false,
-            Some(Verdict::NeedsTime(()) | Verdict::NeedsSpace(())) => return Err(malformed()),
+            Some(Verdict::NeedsTime(()) | Verdict::NeedsSpace(()) | Verdict::NotAdmitted(())) => {
+                return Err(malformed());
+            }
             None if needed > limits.command => return Err(limits.too_large(FEWER_KEYS).into()),
+            None if needed > max_reply_bytes => return Err(large_call::too_large(limits).into()),
             None => cost = Cost::Known(copies + needed + needed / 4),
         }
     }
@@ -353,12 +363,20 @@ async fn is_present(
 async fn send(
     db: Db<'_>,
     steps: &[Prepared],
-    call: &GroupCall,
+    call: &mut GroupCall,
     charged: u32,
     reply_bytes: usize,
     retry: &Retry<'_>,
 ) -> Result<Sent, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
+    let right = if writes { Right::Write } else { Right::Read };
+    let total_bytes = call.encoded_len() + reply_bytes;
+    let short_timeout = retry.timeout() + TIME_PER_MIB * (total_bytes >> 20) as u32;
+    call.ticket = None;
+    if large_call::is_large(db, total_bytes) {
+        let admission = Box::pin(large_call::admission(db, call, right, short_timeout));
+        call.ticket = Some(admission.await.map_err(Fault::in_preparation)?);
+    }
     // A client that has gone must not take a job.
     if let Some(error) = db.client.ending.get().filter(|_| db.is_blocking) {
         return Err(error.clone().into());
@@ -374,12 +392,7 @@ async fn send(
         None
     };
     let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
-    let right = if writes { Right::Write } else { Right::Read };
-    let timeout = if call.has_short_timeout {
-        retry.timeout() + TIME_PER_MIB * ((bytes + reply_bytes) >> 20) as u32
-    } else {
-        LONG_TIMEOUT
-    };
+    let timeout = if call.has_short_timeout { short_timeout } else { LONG_TIMEOUT };
     let mut request =
         ApiRequest::procedure(db.database.keyspace().to_owned(), timeout, operation, right);
     request.bytes = Some(bytes);
