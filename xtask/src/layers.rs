@@ -234,6 +234,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-redis-leader",
             "kvorum-redis-port",
             "kvorum-http",
+            "kvorum-json",
             "kvorum-memcached",
             "kvorum-monitor",
             "kvorum-stats",

@@ -6,8 +6,12 @@ mod clients;
 mod cluster;
 mod contacts;
 mod disk;
+#[cfg(test)]
+pub(crate) mod fixtures;
 mod hot_keys;
 mod node;
+mod past;
+mod safety;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -19,4 +23,6 @@ pub(crate) use contacts::ContactsReport;
 pub(crate) use disk::*;
 pub(crate) use hot_keys::hot_keys;
 pub(crate) use node::*;
+pub(crate) use past::PastHistories;
+pub(crate) use safety::{Safety, failing_requests};
 pub(crate) use stats::{merge_stats, request_rates, step_for, sum_caches};

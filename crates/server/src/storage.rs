@@ -8,6 +8,7 @@ pub(crate) mod data_loss;
 pub(crate) mod disk_parts;
 pub(crate) mod disk_space;
 pub(crate) mod dropped_data;
+pub(crate) mod key_counts;
 pub(crate) mod lost_keys;
 pub(crate) mod lost_writes;
 pub(crate) mod saved_trees;

@@ -30,6 +30,10 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         }
         KeyspaceCommand::List { names } => {
             let all = list(target).await?;
+            // The keyspace `default` always exists.
+            if !all.keyspaces.iter().any(|keyspace| keyspace.name == "default") {
+                KVCTL.complain("note: keyspaces on which this user has no right are hidden");
+            }
             if names && target.wants_json() {
                 return print_json(&all.keyspaces.iter().map(|it| &it.name).collect::<Vec<_>>());
             }

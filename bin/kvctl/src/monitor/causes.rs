@@ -35,7 +35,16 @@ pub(crate) async fn disk(target: &Target, args: DiskArgs) -> Result<(), Failure>
     for disk in &mut usage.nodes {
         disk.keyspaces.retain(|found, _| keyspace.is_none_or(|name| name == found));
     }
-    if target.wants_json() { print_json(&usage) } else { print(disk::text(&usage)) }
+    if !target.wants_json() {
+        return print(disk::text(&usage));
+    }
+    if usage.nodes.is_empty() {
+        // No node has reported, so the total is unknown.
+        let mut document = serde_json::json!(usage);
+        document["total"] = serde_json::Value::Null;
+        return print_json(&document);
+    }
+    print_json(&usage)
 }
 
 fn complain(notes: &[String]) {

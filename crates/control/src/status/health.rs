@@ -26,7 +26,7 @@ pub struct Health {
     pub warnings: Vec<String>,
     /// The load that more nodes cannot divide.
     pub hotspots: Vec<Hotspot>,
-    /// The number of members that are up.
+    /// The number of members that are up. A decommissioned node that still runs is no member.
     pub nodes_up: usize,
     /// The number of partitions; 0 before there is a layout.
     pub partitions: u32,
@@ -177,16 +177,15 @@ impl Inspector<'_> {
         let mut warnings = self.abandoned_copies();
         warnings.extend(self.imbalance_warning());
         warnings.extend(self.clock_warnings());
+        let is_up = |member: &&MemberStatus| {
+            use MemberState::{Detected, Joining, Leaving};
+            matches!(member.state, Joining | Leaving | Detected(State::Up))
+        };
         Health {
             problems,
             warnings,
             hotspots: self.hotspots(),
-            nodes_up: self
-                .topo
-                .members
-                .iter()
-                .filter(|(member, _)| member.state() == State::Up)
-                .count(),
+            nodes_up: status.members.iter().filter(is_up).count(),
             partitions: status.partitions,
             moves: self.topo.layout().map_or(0, |layout| layout.moves().count()),
         }

@@ -138,6 +138,7 @@ fn hints_that_a_leaver_cannot_deliver_are_reported() {
     bench.input(4, hints(Vec::new()));
     bench.run(seconds(5));
     assert_eq!(problems(&mut bench), [], "a decommissioned node may keep running");
+    assert_eq!(bench.at(1).control.health().nodes_up, 3, "and is not counted");
 }
 
 #[test]

@@ -124,7 +124,11 @@ const COLUMNS: [Column; 11] = [
     ("RACK", Align::Left, |member| Cell::from(&member.rack)),
     ("WEIGHT", Align::Right, |member| Cell::from(member.weight)),
     ("PARTITIONS", Align::Right, |member| Cell::from(member.partitions)),
-    ("DATA", Align::Right, |member| Cell::from(size(member.bytes))),
+    ("DATA", Align::Right, |member| {
+        // The size comes with heartbeats.
+        let is_unknown = member.heartbeat_age_ms.is_none() && member.bytes == 0;
+        Cell::from(if is_unknown { "-".to_owned() } else { size(member.bytes) })
+    }),
     ("HEARTBEAT", Align::Right, |member| {
         Cell::from(member.heartbeat_age_ms.map_or_else(|| "never".to_owned(), age))
     }),

@@ -43,9 +43,10 @@ use crate::storage::compaction::Compactor;
 pub(crate) use backup::Imported;
 pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
+pub(crate) use monitor::KeyCounts;
 pub(crate) use paged::PagedValue;
 pub(crate) use queues::Queue;
-pub(crate) use ranges::{Goal, MoveRequest, RangeStatus};
+pub(crate) use ranges::{Goal, MoveRequest, RangeSizes, RangeStatus};
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};
@@ -134,6 +135,8 @@ pub(crate) struct NodeHandle {
     pub(crate) last_event: watch::Receiver<u64>,
     pub(crate) compactor: Compactor,
     pub(crate) monitor: Monitor,
+    pub(crate) key_counts: KeyCounts,
+    pub(crate) range_sizes: RangeSizes,
     pub(crate) stopped: watch::Receiver<bool>,
     /// Whether the keyspaces with placement `range` have been found whole since the node's start.
     pub(crate) are_ranges_compared: watch::Sender<bool>,

@@ -20,6 +20,18 @@ pub(crate) struct ContactsReport {
 }
 
 impl Gathered<Vec<ContactsReport>> {
+    /// Whether a member has failed to answer.
+    pub(crate) fn is_silent(&self, id: NodeId) -> bool {
+        let id = id.to_string();
+        self.members.iter().any(|member| member.id == id && member.answer == answer::NO_ANSWER)
+    }
+
+    /// Whether a member says that it serves no data, or is about to stop.
+    pub(crate) fn has_withdrawn(&self, id: NodeId) -> bool {
+        let own = self.content.iter().find(|report| report.node == id);
+        own.is_some_and(|report| report.not_ready.is_some() || report.stopping.contains(&id))
+    }
+
     /// Why requests cannot count on a member. One of an older version only has to answer.
     pub(crate) fn problem_of(&self, id: NodeId) -> Option<Problem> {
         let respondent = |id: NodeId| self.members.iter().find(|it| it.id == id.to_string());

@@ -36,7 +36,8 @@ pub(crate) fn disk_point(age: Duration, parts: DiskParts) -> DiskPoint {
 }
 
 /// Sums the history of all members, or of those named `only`. It reaches back only as far as all
-/// of them do, because a missing member would look like growth.
+/// of them do, because a missing member would look like growth. If none of them has reported,
+/// the history is empty, and the total means nothing.
 pub(crate) fn merge_disks(reports: Vec<DiskReport>, only: Option<&str>) -> DiskUsage {
     let mut usage = DiskUsage::default();
     let mut histories = Vec::new();
@@ -46,6 +47,9 @@ pub(crate) fn merge_disks(reports: Vec<DiskReport>, only: Option<&str>) -> DiskU
             histories.push(history);
         }
         usage.nodes.push(current);
+    }
+    if histories.is_empty() {
+        return usage;
     }
     let sum_at = |age| {
         let points =
@@ -90,5 +94,6 @@ mod tests {
         };
         assert_eq!(live(None), [101, 102, 103]);
         assert_eq!(live(Some("n1")), [1, 1, 1, 2, 3]);
+        assert_eq!(live(Some("n3")), [0; 0], "a silent member has no history, not one of zeros");
     }
 }

@@ -22,13 +22,19 @@ pub(crate) fn step_for(window: Duration) -> u32 {
     if window.is_zero() { 0 } else { STEPS.into_iter().find(covers).unwrap_or(longest) }
 }
 
-/// The parts of [`Stats`] that come from the members' reports.
-pub(crate) fn merge_stats(members: Vec<(Respondent, Option<StatsReport>)>, step: u32) -> Stats {
+/// The parts of [`Stats`] that come from the members' reports. `past` has the histories of
+/// processes that no longer report.
+pub(crate) fn merge_stats(
+    members: Vec<(Respondent, Option<StatsReport>)>,
+    past: &[StatsReport],
+    step: u32,
+) -> Stats {
     let reports: Vec<&StatsReport> = members.iter().filter_map(|(_, it)| it.as_ref()).collect();
     let mut stats = Stats::default();
     stats.total = recent_traffic(&reports);
     stats.keyspaces = keyspaces(&reports);
     stats.step = Duration::from_secs(step.into());
+    let reports: Vec<&StatsReport> = reports.into_iter().chain(past).collect();
     stats.history = (0..MAX_STEPS).rev().filter_map(|index| point(&reports, index, step)).collect();
     for (member, report) in members {
         let mut own = MemberStats::default();

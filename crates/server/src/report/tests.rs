@@ -25,7 +25,7 @@ fn sample(duration_ms: u64, reads: u64, latency_us: u64) -> Option<Sample> {
 #[test]
 fn totals_add_rates_and_merge_histograms() {
     let members = vec![member(&[sample(5000, 900, 128)]), member(&[sample(1000, 100, 8192)])];
-    let total = merge_stats(members, 1).total.unwrap();
+    let total = merge_stats(members, &[], 1).total.unwrap();
     assert_eq!((total.reads, total.write_latency), (180.0 + 100.0, None));
     let latency = total.latency.unwrap();
     let (p50_us, p99_us) = (latency.p50.as_micros(), latency.p99.as_micros());
@@ -36,7 +36,7 @@ fn totals_add_rates_and_merge_histograms() {
 fn missing_data_is_absent_and_each_point_counts_its_members() {
     let one = || sample(1000, 10, 100);
     let members = vec![member(&[one(), None, one()]), member(&[one()]), member(&[])];
-    let stats = merge_stats(members, 5);
+    let stats = merge_stats(members, &[], 5);
     let points: Vec<_> = stats
         .history
         .iter()
@@ -45,7 +45,7 @@ fn missing_data_is_absent_and_each_point_counts_its_members() {
     assert_eq!(points, [(10, 1, 10.0), (0, 2, 20.0)]);
     let silent = &stats.members[2];
     assert!(silent.gauges.is_none() && silent.traffic.is_none() && silent.activity.is_none());
-    assert_eq!(merge_stats(vec![member(&[]), member(&[None])], 0).total, None);
+    assert_eq!(merge_stats(vec![member(&[]), member(&[None])], &[], 0).total, None);
 }
 
 #[test]

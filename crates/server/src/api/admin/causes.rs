@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use humantime::format_duration;
+use kvorum_cluster::View;
 use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
 use kvorum_monitor::DiskUsage;
@@ -121,19 +122,46 @@ fn freed_by(snapshot: &Snapshot) -> BTreeMap<String, String> {
         "itself, {} after each write, or sooner if space is short",
         format_duration(kvorum_journal::Config::default().retention)
     );
-    let absent = snapshot.view.members.values().filter(|member| !member.state.is_live());
-    let hints = match absent.map(|member| &*member.name).collect::<Vec<_>>().join(", ") {
+    let hints = match awaited_members(&snapshot.view).join(", ") {
         names if names.is_empty() => "their delivery, as soon as a node is back".to_owned(),
         names => format!("the return or removal of {names}; see `kvctl hints`"),
     };
+    let reserve = "nothing: the next writes use it; it grows with bursts of writes, as far as \
+                   the memtables that --memory allows";
     let remedies = [
         ("live", "deletes, expiry and eviction; `kvctl bigkeys` names the largest keys".into()),
         ("garbage", garbage),
         ("journal", journal),
         ("log", "the next flush: of a full memtable, or within a minute of a delete".into()),
         ("hints", hints),
-        ("reserve", "nothing: the next writes use it, and it does not grow with the data".into()),
+        ("reserve", reserve.to_owned()),
         ("other", "you: files in lsm/damaged, and the copies in `kvctl history list`".into()),
     ];
     remedies.into_iter().map(|(part, remedy)| (part.to_owned(), remedy)).collect()
+}
+
+/// The members that are down, and for which hints are kept. Gossip also remembers removed nodes,
+/// and the first identity of a rebuilt one.
+fn awaited_members(view: &View) -> Vec<&str> {
+    let Some(layout) = &view.layout else { return Vec::new() };
+    let holders = layout.members().iter().filter(|member| layout.share(member.id) > 0);
+    let awaited = holders.filter(|member| !view.is_up(member.id) && !layout.is_removed(member.id));
+    awaited.map(|member| &*member.name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_record::NodeId;
+
+    use super::*;
+    use crate::report::fixtures::view_of;
+
+    #[test]
+    fn hints_wait_only_for_members_that_hold_replicas() {
+        let mut view = view_of(&["dc1"; 3], &[3]);
+        let mut former = view.members[&NodeId(3)].clone();
+        former.name = "n4".into();
+        view.members.insert(NodeId(4), former);
+        assert_eq!(awaited_members(&view), ["n3"]);
+    }
 }

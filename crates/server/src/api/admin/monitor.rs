@@ -1,6 +1,7 @@
 //! Statistics of all members. Callers share the results, so each one's rights are applied here.
 
 mod health;
+mod key_counts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +13,8 @@ use kvorum_monitor::{Diagnostics, HotKeys, Stats};
 use super::{Admin, AdminError};
 use crate::api::Action;
 use crate::report::step_for;
+
+pub(crate) use key_counts::KeyCounts;
 
 impl Admin {
     /// Current figures, and their history over this window, which is capped at an hour.

@@ -1,6 +1,7 @@
 //! Chooses the journals of a new keyspace with placement `range`, and reports on its ranges.
 
 mod moves;
+mod sizes;
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -23,6 +24,7 @@ use crate::api::data;
 use crate::api::ranges::Journals;
 
 pub(crate) use moves::{Goal, MoveRequest};
+pub(crate) use sizes::RangeSizes;
 
 pub(crate) struct RangeListing {
     pub(crate) ranges: Vec<RangeStatus>,
@@ -38,6 +40,8 @@ pub(crate) struct RangeStatus {
     pub(crate) keys: Option<u64>,
     pub(crate) bytes: Option<u64>,
     pub(crate) calls_per_second: Option<u64>,
+    /// Set if `keys` and `bytes` rest on an earlier measurement.
+    pub(crate) size_age: Option<Duration>,
 }
 
 impl Admin {
@@ -81,6 +85,7 @@ impl Admin {
 
     /// The ranges of a keyspace in order. A journal that does not respond only lacks its figures.
     /// Where a journal has several, up to `read_bytes` of each are read to find their sizes.
+    /// Larger ones are measured in the background, for later calls.
     pub(crate) async fn ranges(
         &self,
         name: &str,
@@ -94,7 +99,15 @@ impl Admin {
         let described = survey.ranges.journals().into_iter();
         let described = described
             .map(|journal| describe(&view, &journals, &survey, journal, read_bytes, deadline));
-        let mut ranges: Vec<_> = join_all(described).await.into_iter().flatten().collect();
+        let mut ranges = Vec::new();
+        for mut statuses in join_all(described).await {
+            let report = statuses.first().and_then(|first| survey.reports.get(&first.partition));
+            if let Some(report) = report {
+                assign_earlier_sizes(&mut statuses, &self.node.range_sizes, &journals);
+                assign_rest(&mut statuses, report);
+            }
+            ranges.append(&mut statuses);
+        }
         ranges.sort_by(|left, right| left.range.start.cmp(&right.range.start));
         Ok(RangeListing { ranges, moves: survey.moves().collect() })
     }
@@ -162,22 +175,36 @@ async fn describe(
             keys,
             bytes,
             calls_per_second,
+            size_age: None,
         });
     }
-    if let Some(report) = report {
-        assign_rest(&mut statuses, report);
-    }
     statuses
+}
+
+/// Fills in the ranges of a journal that were too large to read, except for the last of them.
+fn assign_earlier_sizes(statuses: &mut [RangeStatus], sizes: &RangeSizes, journals: &Journals) {
+    let mut unmeasured: Vec<_> =
+        statuses.iter_mut().filter(|status| status.keys.is_none()).collect();
+    unmeasured.pop();
+    for status in unmeasured {
+        if let Some(size) = sizes.get(journals, status.partition, &status.range) {
+            status.keys = Some(size.keys);
+            status.bytes = Some(size.bytes);
+            status.size_age = Some(size.measured_at.elapsed());
+        }
+    }
 }
 
 /// If only one range of a journal is not measured, it has the rest of the totals.
 fn assign_rest(statuses: &mut [RangeStatus], report: &RangeReport) {
     let measured_keys: u64 = statuses.iter().filter_map(|status| status.keys).sum();
     let measured_bytes: u64 = statuses.iter().filter_map(|status| status.bytes).sum();
+    let oldest = statuses.iter().filter_map(|status| status.size_age).max();
     let mut unmeasured = statuses.iter_mut().filter(|status| status.keys.is_none());
     if let (Some(only), None) = (unmeasured.next(), unmeasured.next()) {
         only.keys = Some(report.keys.saturating_sub(measured_keys));
         only.bytes = report.bytes.map(|all| all.saturating_sub(measured_bytes));
+        only.size_age = oldest;
     }
 }
 

@@ -70,6 +70,8 @@ fn setup() -> (Arc<NodeHandle>, Control) {
             Arc::default(),
         ),
         monitor: crate::runtime::monitor::Monitor::new().0,
+        key_counts: KeyCounts::new(std::sync::Weak::<kvorum_engine::MemoryEngine>::new()),
+        range_sizes: RangeSizes::default(),
         stopped,
         database_placement: None,
         services: Default::default(),

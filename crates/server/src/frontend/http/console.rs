@@ -137,7 +137,9 @@ impl Console {
         let query = Query::new(request.uri.query());
         let document = match endpoint {
             Endpoint::WhoAmI => to_bytes(&self.who_am_i(&viewer, connection)),
-            Endpoint::Cluster => self.overviews.get(&self.node, &viewer, query).await?,
+            Endpoint::Cluster => {
+                self.overviews.get(&self.node, &self.shards, &viewer, query).await?
+            }
             Endpoint::Partitions => self.partitions.get(partitions::build(viewer.admin())).await?,
             Endpoint::HotKeys => causes::hot_keys(&viewer).await?,
             Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
@@ -178,6 +180,7 @@ impl Console {
         let names = view.catalog.keyspaces().iter().map(|keyspace| &*keyspace.name);
         json!({
             "node": self.node.name,
+            "client": view.members.get(&view.me).map(|member| &*member.client),
             "version": kvorum_wire::RELEASE,
             "console": if self.mode == ConsoleMode::Data { "data" } else { "status" },
             "user": viewer.principal().user_name().map(|name| &**name),

@@ -252,7 +252,7 @@ impl Size {
         Self {
             tag: entry.kind.tag(),
             length: paged::length(entry),
-            bytes: paged::stored_bytes(entry).max(entry.bytes.len() as u64),
+            bytes: paged::flat_bytes(entry),
             version,
             expires_at_ms: entry.expires_at_ms,
         }

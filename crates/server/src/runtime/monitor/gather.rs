@@ -18,7 +18,7 @@ use super::local::Local;
 use super::shared::Shared;
 use crate::peer::lane::Introduction;
 use crate::peer::reports::ReportClient;
-use crate::report::{self, Content, Gathered, NoReport, NodeReport, Topic};
+use crate::report::{self, Content, Gathered, NoReport, NodeReport, PastHistories, Topic};
 
 /// How long members have to answer. The rest of the second is for merging and responding.
 const TIMEOUT: Duration = Duration::from_millis(900);
@@ -30,6 +30,8 @@ const TIMEOUT_IF_DOWN: Duration = Duration::from_millis(300);
 const CONCURRENCY: usize = 64;
 /// The diagnostics of one response, which clients limit to 4 MiB by default.
 const DIAGNOSTICS_BYTES: usize = 3 << 20;
+/// Added to the time since the start, because other members report what happened before that.
+const LONGEST_HISTORY: Duration = Duration::from_secs(report::HISTORY_SECONDS as u64);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// These bound the memory of the members' reports.
@@ -45,6 +47,7 @@ pub(super) struct Gatherer {
     last_known: Mutex<BTreeMap<NodeId, (String, String)>>,
     /// By the step of the history.
     stats: Mutex<BTreeMap<u32, Arc<Shared<Stats>>>>,
+    past: Mutex<PastHistories>,
     hot_keys: Shared<HotKeys>,
     diagnostics: Shared<Diagnostics>,
     /// The other topics that callers have asked for lately.
@@ -60,6 +63,7 @@ impl Gatherer {
             local,
             last_known: Mutex::default(),
             stats: Mutex::default(),
+            past: Mutex::default(),
             hot_keys: Shared::default(),
             diagnostics: Shared::default(),
             reports: Mutex::default(),
@@ -75,8 +79,10 @@ impl Gatherer {
                 Content::Stats(report) => Ok(*report),
                 _ => Err(wrong_topic()),
             };
+            let asked_at = self.local.sources.clock.elapsed() + LONGEST_HISTORY;
             let members = self.gather(Topic::Stats { step }, None, take).await?;
-            let mut stats = report::merge_stats(members, step);
+            let past = lock(&self.past).update(asked_at, step, &members);
+            let mut stats = report::merge_stats(members, &past, step);
             stats.answered_by = self.local.sources.name.clone();
             stats.at_ms = at_ms;
             stats.events = self.local.events();

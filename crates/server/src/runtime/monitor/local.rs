@@ -205,7 +205,8 @@ impl Local {
             match ask(&self.sources.control, |reply| ControlEvent::Events { after, reply }).await? {
                 Ok(events) => {
                     after = events.last().map_or(after, |event| event.number);
-                    events.iter().for_each(|event| lock(&self.events).on_member(event));
+                    let view = self.view();
+                    events.iter().for_each(|event| lock(&self.events).on_member(event, &view));
                 }
                 Err(missed) => after += missed,
             }
@@ -219,7 +220,9 @@ impl Local {
         while snapshot.changed().await.is_ok() {
             let after = self.view();
             let at_ms = self.sources.clock.now().unix_ms;
-            lock(&self.events).on_view(at_ms, &before, &after);
+            if !Arc::ptr_eq(&before, &after) {
+                lock(&self.events).on_view(at_ms, &before, &after);
+            }
             let copies = Arc::clone(&snapshot.borrow().journal_copies);
             if !Arc::ptr_eq(&copies, &known_copies) {
                 lock(&self.events).on_copies(at_ms, &known_copies, &copies);

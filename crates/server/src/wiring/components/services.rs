@@ -11,7 +11,7 @@ use kvorum_tls::Protocol;
 use tokio::sync::Barrier;
 
 use super::Parts;
-use crate::api::admin::NodeHandle;
+use crate::api::admin::{KeyCounts, NodeHandle, RangeSizes};
 use crate::api::{Gate, Listeners, Observer, ProtocolHost};
 use crate::frontend::http::console::Console;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
@@ -85,6 +85,8 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
             Arc::downgrade(&parts.store.engine),
             Arc::clone(&parts.store.savepoints),
         ),
+        key_counts: KeyCounts::new(Arc::downgrade(&parts.store.engine)),
+        range_sizes: RangeSizes::default(),
         stopped: parts.stopping.subscribe(),
         are_ranges_compared: tokio::sync::watch::Sender::new(false),
         database_placement: parts.settings.database_placement(),

@@ -119,8 +119,9 @@ impl Bounds {
 }
 
 fn range_to_wire(status: RangeStatus, bounds: Bounds) -> v1::RangeStatus {
-    let RangeStatus { range, partition, is_automatic, leader, keys, bytes, calls_per_second } =
-        status;
+    let RangeStatus {
+        range, partition, is_automatic, leader, keys, bytes, calls_per_second, ..
+    } = status;
     let Range { start, end, .. } = bounds.visible_part(range);
     let bounds_hidden = bounds == Bounds::Hidden;
     v1::RangeStatus {

@@ -119,7 +119,8 @@ impl Names<'_> {
         let value_type = (record.tag() & !ROOT_TAG).into();
         let entry = record.entry().and_then(|entry| Entry::from_tagged(entry.tag, entry.value));
         let length = entry.as_ref().and_then(paged::length);
-        let paged_bytes = entry.as_ref().map(paged::stored_bytes).filter(|bytes| *bytes > 0);
+        let paged_bytes =
+            entry.filter(|it| paged::stored_bytes(it) > 0).as_ref().map(paged::flat_bytes);
         let replica =
             v1::WhyReplica { found: true, bytes: size, value_type, length, paged_bytes, ..replica };
         match record.ballot() {

@@ -39,6 +39,7 @@ const FILES: &[(&str, &[u8])] = embed![
     "poll.js",
     "ranges.js",
     "replicas.js",
+    "safety.js",
     "shell.js",
     "theme.js",
     "value.js",

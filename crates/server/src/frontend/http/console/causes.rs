@@ -50,6 +50,9 @@ pub(super) async fn disk(viewer: &Viewer, query: Query<'_>) -> Result<Bytes, Api
     let now_ms = viewer.admin().unix_ms();
     render(move || {
         let mut document = json!(disk);
+        if disk.history.is_empty() {
+            document["total"] = serde_json::Value::Null;
+        }
         document["selection"] = json!({ "node": node, "keyspace": keyspace });
         document["now_ms"] = now_ms.into();
         document

@@ -17,6 +17,7 @@ use super::error::ApiError;
 use super::hosts::without_port;
 use super::query::Query;
 use super::render;
+use super::shards::Shards;
 use super::shared::Shared;
 use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
 
@@ -40,6 +41,7 @@ impl Overviews {
     pub(super) async fn get(
         &self,
         node: &NodeHandle,
+        shards: &Shards,
         viewer: &Viewer,
         query: Query<'_>,
     ) -> Result<Bytes, ApiError> {
@@ -49,13 +51,22 @@ impl Overviews {
         let scheme = if node.certificate.is_some() { "https" } else { "http" };
         let shared = self.0[index].get(overview(viewer.admin(), history, scheme)).await?;
         let view = viewer.admin().view();
+        let counts = viewer.admin().key_counts(&shards.first())?;
+        let keys_of = |it: &Keyspace| counts.get(&view.catalog.storage_id(it.id)?).copied();
         let keyspaces = viewer.admin().keyspaces(&view).map(|it| {
             let at = shared.keyspaces.binary_search_by(|known| (*known.name).cmp(&it.name));
-            keyspace(viewer, &view, it, at.ok().map(|at| &shared.keyspaces[at]))
+            keyspace(viewer, &view, it, at.ok().map(|at| &shared.keyspaces[at]), keys_of(it))
         });
-        // The visitor's own field takes the place of the shared object's opening brace.
-        let start = format!("{{\"keyspaces\":{},", keyspaces.collect::<Value>());
-        Ok([start.as_bytes(), &shared.document[1..]].concat().into())
+        let keyspaces: Vec<Value> = keyspaces.collect();
+        let all = view.catalog.keyspaces();
+        let own = json!({
+            "keys": all.iter().map(keys_of).sum::<Option<u64>>(),
+            "hidden_keyspaces": all.len() - keyspaces.len(),
+            "keyspaces": keyspaces,
+        });
+        // Joins the two objects, where the visitor's own ends and the shared one begins.
+        let own = own.to_string();
+        Ok([&own.as_bytes()[..own.len() - 1], b",", &shared.document[1..]].concat().into())
     }
 }
 
@@ -64,12 +75,11 @@ async fn overview(
     history: Duration,
     scheme: &'static str,
 ) -> Result<Overview, ApiError> {
-    // The statistics can take a second, so the rest is read after them.
-    let mut stats = admin.stats(history).await?;
+    // Both can wait a second for a member, so the rest is read after them.
+    let (mut stats, (health, safety)) = tokio::try_join!(admin.stats(history), admin.safety())?;
     // Each visitor gets only the keyspaces that it may see, so they leave the shared document.
     let keyspaces = std::mem::take(&mut stats.keyspaces).into();
-    let (report, health, cluster) =
-        tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
+    let (report, cluster) = tokio::try_join!(admin.status(), admin.cluster())?;
     let node = admin.node_name();
     let document = render(move || {
         let StatusReport { status, snapshot, unix_ms, redis, .. } = report;
@@ -92,6 +102,7 @@ async fn overview(
             "replication": snapshot.view.layout.as_ref().map(|it| it.replication().to_string()),
             "last_backup": snapshot.view.catalog.last_backup().map(|it| last_backup(it, unix_ms)),
             "health": verdict(&health),
+            "safety": safety,
             "warnings": status.warnings,
             "redis_notes": redis.as_ref().map_or_default(redis_notes),
             "members": members.collect::<Value>(),
@@ -204,6 +215,7 @@ fn keyspace(
     view: &View,
     keyspace: &Keyspace,
     stats: Option<&KeyspaceStats>,
+    keys: Option<u64>,
 ) -> Value {
     let settings = &keyspace.settings;
     let level = |level: Option<Level>| level.unwrap_or_else(|| view.default_level()).to_string();
@@ -224,6 +236,7 @@ fn keyspace(
         "consistency": settings.consistency.map_or("default".to_owned(), |kind| kind.to_string()),
         "ttl_ms": settings.ttl_ms,
         "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
+        "keys": keys,
         "readable": viewer.may_read(&keyspace.name),
         "eviction": view.catalog.cache(keyspace.id).eviction.map(kvorum_journal::Eviction::name),
         "stats": stats,

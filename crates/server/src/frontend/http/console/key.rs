@@ -134,6 +134,7 @@ fn replica(replica: &v1::WhyReplica, agreements: &[v1::PartitionAgreement]) -> V
         "error": non_empty(&replica.error),
         "found": has_answered.then_some(replica.found),
         "bytes": has_answered.then_some(replica.bytes),
+        "paged_bytes": replica.paged_bytes,
         "ballot": ballot,
         "in_sync_ms": agreements.iter().find(|it| it.node == replica.name).and_then(|it| it.for_ms),
         "versions": versions(&replica.versions),

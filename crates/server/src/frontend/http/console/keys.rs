@@ -36,6 +36,8 @@ struct Listing {
     /// `None` after the last partition.
     next: Option<Cursor>,
     last_partition: u16,
+    /// The failure that has ended the page early.
+    stopped_by: Option<AdminError>,
 }
 
 pub(super) async fn page(
@@ -63,8 +65,15 @@ pub(super) async fn page(
     }
     let keyspace = reader.keyspace().to_owned();
     let is_first = start == first;
-    let listing = Listing { placement, keys: Vec::new(), next: Some(start), last_partition };
-    let Listing { keys, next, .. } = shards.run(listing.fill(reader, prefix)).await?.0?;
+    let listing = Listing {
+        placement,
+        keys: Vec::new(),
+        next: Some(start),
+        last_partition,
+        stopped_by: None,
+    };
+    let Listing { keys, next, stopped_by, .. } =
+        shards.run(listing.fill(reader, prefix)).await?.0?;
     let keys = keys.iter();
     let keys =
         keys.map(|(key, tag)| json!({ "key": encode::key(key), "type": value::type_name(*tag) }));
@@ -72,6 +81,7 @@ pub(super) async fn page(
         "keyspace": keyspace,
         "keys": keys.collect::<Value>(),
         "partial": !is_first || next.is_some(),
+        "stopped_by": stopped_by.map(|error| ApiError::from(error).to_json()),
         "cursor": next.map(|cursor| cursor.to_string()),
     }))
 }
@@ -98,7 +108,7 @@ impl Listing {
                 let is_whole = match page {
                     Ok(page) => self.add(partition, page),
                     Err(error) if self.next == start => return Err(error),
-                    Err(_) => return Ok(self),
+                    Err(error) => return Ok(Self { stopped_by: Some(error), ..self }),
                 };
                 if !is_whole || self.keys.len() == MAX_KEYS {
                     break;

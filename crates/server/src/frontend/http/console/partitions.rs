@@ -1,7 +1,11 @@
 //! `api/partitions`: the holders, moves and sync state of all partitions.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use bytes::Bytes;
-use kvorum_cluster::Layout;
+use kvorum_cluster::{Layout, View};
+use kvorum_monitor::MemberStats;
 use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 use serde_json::{Value, json};
@@ -15,6 +19,7 @@ use crate::runtime::control_loop::RepairChange;
 const MAX_MOVES: usize = 8192;
 
 pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
+    let stats = admin.stats(Duration::ZERO).await?;
     let status = admin.status().await?;
     let progress = admin.repair(RepairChange::default()).await?.progress;
     let report = match status.snapshot.view.layout {
@@ -37,7 +42,7 @@ pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
             "moves": layout.map_or_default(moves),
             "move_count": layout.map_or(0, |layout| layout.moves().count()),
             "bytes_to_move": report.as_ref().map_or(0, |report| report.bytes_to_move),
-            "sync": sync(count, &status.snapshot.in_step),
+            "sync": sync(count, &status.snapshot.view, &stats.members),
             "repair": {
                 "waiting": progress.waiting,
                 "compared": progress.compared,
@@ -60,14 +65,67 @@ fn moves(layout: &Layout) -> Vec<Value> {
     moves.collect()
 }
 
-/// One character per partition: `s` if this node has all data of the other replicas, `u` if that is
-/// not known, and `-` if it is not one of several replicas.
-fn sync(count: u32, in_step: &[(PartitionId, Option<u64>)]) -> String {
-    let mut states = vec!['-'; count as usize];
-    for (partition, since) in in_step {
-        if let Some(state) = states.get_mut(usize::from(partition.0)) {
-            *state = if since.is_some() { 's' } else { 'u' };
+/// One character per partition:
+///
+/// - `s`: each replica has confirmed that it has all data of the others.
+/// - `x`: a replica is down or recovering, or is behind and has not confirmed that.
+/// - `u`: a replica has not answered, or has not compared the latest writes yet.
+/// - `-`: there is only one replica.
+fn sync(count: u32, view: &View, members: &[MemberStats]) -> String {
+    let mut unconfirmed: BTreeMap<NodeId, BTreeSet<u32>> = BTreeMap::new();
+    for placed in view.layout.iter().flat_map(|layout| layout.members()) {
+        let id = placed.id.to_string();
+        let stats = members.iter().find(|stats| stats.member.id == id);
+        if let Some(gauges) = stats.and_then(|stats| stats.gauges.as_ref()) {
+            unconfirmed.insert(placed.id, gauges.out_of_sync.iter().copied().collect());
         }
     }
-    states.into_iter().collect()
+    let state = |number: u32| {
+        let replicas = view.replicas(PartitionId(number as u16)).filter(|replica| !replica.joins);
+        if replicas.clone().count() < 2 {
+            return '-';
+        }
+        let mut state = 's';
+        for replica in replicas {
+            let has_confirmed =
+                unconfirmed.get(&replica.id).is_some_and(|own| !own.contains(&number));
+            let is_behind = !has_confirmed && view.conditions.behind.contains(&replica.id);
+            if !replica.up || !replica.is_complete() || is_behind {
+                return 'x';
+            }
+            if !has_confirmed {
+                state = 'u';
+            }
+        }
+        state
+    };
+    (0..count).map(state).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_monitor::NodeGauges;
+
+    use super::*;
+    use crate::report::fixtures::view_of;
+
+    fn answer(number: u64, out_of_sync: &[u32]) -> MemberStats {
+        let mut gauges = NodeGauges::default();
+        gauges.out_of_sync = out_of_sync.to_vec();
+        let mut stats = MemberStats::default();
+        stats.member.id = NodeId(number).to_string();
+        stats.gauges = Some(gauges);
+        stats
+    }
+
+    #[test]
+    fn a_partition_is_in_sync_only_if_every_replica_says_so() {
+        let mut view = view_of(&["dc1"; 3], &[]);
+        let members = [answer(1, &[]), answer(2, &[1, 2]), answer(3, &[])];
+        assert_eq!(sync(8, &view, &members), "suusssss");
+        assert_eq!(sync(8, &view, &members[..2]), "uuuuuuuu");
+        view.conditions.behind.insert(NodeId(2));
+        assert_eq!(sync(8, &view, &members), "sxxsssss");
+        assert_eq!(sync(8, &view_of(&["dc1"; 3], &[2, 3]), &members[..1]), "xxxxxxxx");
+    }
 }

@@ -26,6 +26,8 @@ pub(super) async fn ranges(
     let with_ranges =
         admin.keyspaces(&view).filter(|keyspace| view.catalog.ranges(keyspace.id).is_some());
     let names: Vec<String> = with_ranges.map(|keyspace| keyspace.name.to_string()).collect();
+    let all = view.catalog.keyspaces().iter();
+    let hidden = all.filter(|it| view.catalog.ranges(it.id).is_some()).count() - names.len();
     let asked: Option<String> = query.parse("keyspace")?;
     let chosen = asked.filter(|name| names.contains(name)).or_else(|| names.first().cloned());
     let mut ranges = Vec::new();
@@ -46,6 +48,7 @@ pub(super) async fn ranges(
                 "leader": status.leader,
                 "keys": status.keys,
                 "bytes": status.bytes,
+                "size_age_ms": status.size_age.map(kvorum_cluster::millis),
                 "calls_per_second": status.calls_per_second,
             }));
         }
@@ -60,9 +63,15 @@ pub(super) async fn ranges(
             }));
         }
     }
-    render(
-        move || json!({ "keyspaces": names, "keyspace": chosen, "ranges": ranges, "moves": moves }),
-    )
+    render(move || {
+        json!({
+            "keyspaces": names,
+            "hidden_keyspaces": hidden,
+            "keyspace": chosen,
+            "ranges": ranges,
+            "moves": moves,
+        })
+    })
     .await
 }
 

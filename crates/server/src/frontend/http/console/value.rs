@@ -5,17 +5,18 @@ use std::time::Duration;
 use axum::http::header::{CONNECTION, CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use kvorum_json::Shown;
 use kvorum_record::Record;
 use kvorum_redis::Kind;
 use kvorum_redis::collections::{Collection, StreamPart};
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::STORE_TIMEOUT;
 use super::encode::blob;
 use super::error::{ApiError, ErrorKind};
 use super::query::Query;
 use super::shards::Shards;
+use super::{STORE_TIMEOUT, render};
 use crate::api::admin::Viewer;
 use crate::frontend::http::lease::Lease;
 
@@ -24,6 +25,7 @@ const MAX_SIBLINGS: usize = 16;
 pub(super) const MAX_VALUE_BYTES: usize = 4 << 10;
 pub(super) const MAX_ITEMS: usize = 100;
 const MAX_ITEM_BYTES: usize = 256;
+const MAX_ENTRY_FIELDS: usize = 16;
 /// Enough for the largest value at 10 KiB/s.
 const DOWNLOAD_TIME: Duration = Duration::from_secs(120);
 
@@ -39,6 +41,8 @@ impl AsRef<[u8]> for Download {
     }
 }
 
+/// A string as it is, and a collection as JSON. With the `digest` of a preview, it sends only the
+/// value that was shown.
 pub(super) async fn download(
     shards: &Shards,
     viewer: &Viewer,
@@ -47,16 +51,30 @@ pub(super) async fn download(
 ) -> Result<Response, ApiError> {
     let (reader, key) = (viewer.reader(&query.keyspace()?)?, query.key()?);
     let sibling = query.parse("sibling")?.unwrap_or(0);
+    let shown: Option<String> = query.parse("digest")?;
     let _permit = shards.admit_download()?;
     let (read, _) = shards.run(async move { reader.get(key, STORE_TIMEOUT).await }).await?;
     let (record, as_of_ms) = read?;
-    let version = record.and_then(|record| record.live_versions(as_of_ms).nth(sibling));
-    let absent = || ApiError::new(ErrorKind::NotFound, "the key has no such value");
-    let value = version.and_then(|version| version.value).ok_or_else(absent)?;
+    let tag = record.as_ref().map_or(0, Record::tag);
+    let versions = record.iter().flat_map(|record| record.live_versions(as_of_ms));
+    let mut values = versions.filter_map(|version| version.value);
+    let mut value = if let Some(shown) = shown {
+        let changed = "the key has changed since it was read; look it up again";
+        let same = values.find(|value| digest(value) == shown);
+        same.ok_or_else(|| ApiError::new(ErrorKind::Changed, changed))?
+    } else {
+        let absent = "the key has no such value";
+        values.nth(sibling).ok_or_else(|| ApiError::new(ErrorKind::NotFound, absent))?
+    };
+    let mut disposition = "attachment; filename=\"value.bin\"";
+    if Kind::from_tag(tag).is_some_and(|kind| kind != Kind::String) {
+        value = render(move || json!(Shown::decode(tag, &value))).await?;
+        disposition = "attachment; filename=\"value.json\"";
+    }
     lease.extend(DOWNLOAD_TIME);
     let headers = [
         (CONTENT_TYPE, "application/octet-stream"),
-        (CONTENT_DISPOSITION, "attachment; filename=\"value.bin\""),
+        (CONTENT_DISPOSITION, disposition),
         (CONNECTION, "close"),
     ];
     Ok((headers, Bytes::from_owner(Download { value, _permit })).into_response())
@@ -71,6 +89,7 @@ pub(super) fn preview(record: Option<&Record>, as_of_ms: u64) -> Value {
         json!({
             "type": type_name(tag),
             "value": blob(&value, MAX_VALUE_BYTES),
+            "digest": digest(&value),
             "expires_at_ms": version.expires_at_ms,
             "ttl_ms": version.expires_at_ms.map(|at_ms| at_ms.saturating_sub(as_of_ms)),
             "collection": collection(tag, &value),
@@ -84,6 +103,10 @@ pub(super) fn preview(record: Option<&Record>, as_of_ms: u64) -> Value {
     })
 }
 
+fn digest(value: &[u8]) -> String {
+    blake3::hash(value).to_hex()[..32].to_owned()
+}
+
 pub(super) fn type_name(tag: u8) -> &'static str {
     Kind::from_tag(tag).map_or("unknown", Kind::name)
 }
@@ -95,37 +118,45 @@ fn collection(tag: u8, value: &Bytes) -> Option<Value> {
 
 pub(super) fn elements(collection: &Collection) -> Option<Value> {
     Some(match collection {
-        Collection::Hash(fields) => items(fields.iter().map(|it| (Some(&it.0), &it.1, None))),
+        Collection::Hash(fields) => items(fields, field),
         Collection::List(elements) | Collection::Set(elements) => {
-            items(elements.iter().map(|it| (None, it, None)))
+            items(elements, |element| json!({ "value": blob(element, MAX_ITEM_BYTES) }))
         }
-        Collection::SortedSet(members) => items(members.iter().map(|it| (None, &it.0, Some(it.1)))),
+        // Scores are strings, as they can be infinite.
+        Collection::SortedSet(members) => items(
+            members,
+            |(member, score)| json!({ "value": blob(member, MAX_ITEM_BYTES), "score": score_text(*score) }),
+        ),
         Collection::Stream(parts) => {
-            let entries: Vec<_> = parts.iter().filter_map(stream_entry).collect();
-            items(entries.iter().map(|(id, fields)| (Some(id), fields, None)))
+            let mut entries = Vec::new();
+            for part in parts {
+                if let StreamPart::Entry { id, fields } = part {
+                    entries.push((id, fields));
+                }
+            }
+            items(&entries, |(id, fields)| {
+                json!({
+                    "name": blob(id.to_string().as_bytes(), MAX_ITEM_BYTES),
+                    "fields": fields.iter().take(MAX_ENTRY_FIELDS).map(field).collect::<Value>(),
+                    "field_count": fields.len(),
+                })
+            })
         }
         _ => return None,
     })
 }
 
-/// The id of an entry, and its fields as `a=1 b=2`.
-fn stream_entry(part: &StreamPart) -> Option<(Bytes, Bytes)> {
-    let StreamPart::Entry { id, fields } = part else { return None };
-    let fields = fields.iter().map(|(name, value)| [&name[..], b"=", &value[..]].concat());
-    Some((id.to_string().into(), fields.collect::<Vec<_>>().join(&b' ').into()))
+fn field((name, value): &(Bytes, Bytes)) -> Value {
+    json!({ "name": blob(name, MAX_ITEM_BYTES), "value": blob(value, MAX_ITEM_BYTES) })
 }
 
-/// Each item is a field name, a value and a score. Scores are strings, as they can be infinite.
-fn items<'a>(
-    items: impl ExactSizeIterator<Item = (Option<&'a Bytes>, &'a Bytes, Option<f64>)>,
-) -> Value {
-    let count = items.len();
-    let items = items.take(MAX_ITEMS).map(|(name, value, score)| {
-        json!({
-            "name": name.map(|name| blob(name, MAX_ITEM_BYTES)),
-            "value": blob(value, MAX_ITEM_BYTES),
-            "score": score.map(|score| score.to_string()),
-        })
-    });
-    json!({ "count": count, "cut": count > MAX_ITEMS, "items": items.collect::<Value>() })
+/// As `kvctl` prints it.
+fn score_text(score: f64) -> String {
+    let is_short = score == 0.0 || (1e-5..1e21).contains(&score.abs());
+    if is_short { score.to_string() } else { format!("{score:e}") }
+}
+
+fn items<T>(all: &[T], show: impl Fn(&T) -> Value) -> Value {
+    let shown: Value = all.iter().take(MAX_ITEMS).map(show).collect();
+    json!({ "count": all.len(), "cut": all.len() > MAX_ITEMS, "items": shown })
 }
