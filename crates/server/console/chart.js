@@ -2,7 +2,7 @@
 // Positions are percentages, so a chart fits its box without being measured.
 
 import { announce, h } from "./dom.js";
-import { clock } from "./format.js";
+import { clock, day, moment, zone } from "./format.js";
 import { update } from "./model.js";
 
 /** Distances between the labels of the time axis, in seconds. */
@@ -67,6 +67,8 @@ export function chart(spec, history, rangeMs) {
           h("line.rule", { x1: 0, x2: "100%", y1: `${y(level)}%`, y2: `${y(level)}%` }),
           h("text.level", { x: -8, y: `${y(level)}%` }, level ? spec.formatAxis(level) : 0),
         ])),
+        h("g", null, partialRuns(points, history.nodes, stepMs).map(([from, to]) =>
+          h("rect.partial", { x: `${x(from)}%`, width: `${x(to) - x(from)}%`, height: "100%" }))),
         h("g", null, timeTicks(startMs, endMs).map(([ms, label]) =>
           h("text.tick", { x: `${x(ms)}%`, y: "100%", dy: 18 }, label))),
         h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" }, spec.series.map((it) =>
@@ -75,7 +77,7 @@ export function chart(spec, history, rangeMs) {
         hasCursor && h("line.cursor", { x1: `${cursorX}%`, x2: `${cursorX}%`, y1: 0, y2: "100%" }),
         spec.series.map((it) => point?.[it.field] != null &&
           h("circle", { class: it.class, cx: `${cursorX}%`, cy: `${y(point[it.field])}%`, r: 3 }))),
-      hasCursor && tooltip(spec, point, cursorX)));
+      hasCursor && tooltip(spec, point, cursorX, endMs)));
 }
 
 /** Splits the points where a value or a sample is missing, so that the line has a gap there. */
@@ -94,6 +96,14 @@ export function runsOf(points, field, stepMs) {
   return runs;
 }
 
+/** The periods, as `[from, to]`, whose points cover fewer than `nodes` nodes. */
+export function partialRuns(points, nodes, stepMs) {
+  const marked = points.map((it) => ({ at_ms: it.at_ms, partial: it.nodes < nodes || null }));
+  // A node's latest sample can arrive a step after that of the others.
+  return runsOf(marked, "partial", stepMs).filter((run) => run.length > 1)
+    .map((run) => [run[0].at_ms, run.at(-1).at_ms]);
+}
+
 function line(series, runs, position) {
   const paths = runs.map((run) => run.map(position));
   // "h0" makes a single point visible, as a dot.
@@ -104,10 +114,10 @@ function line(series, runs, position) {
     h("path.line", { d: stroke.join("") }));
 }
 
-function tooltip(spec, point, cursorX) {
+function tooltip(spec, point, cursorX, nowMs) {
   return h("div.tooltip", { class: cursorX > 50 ? "left" : "right", "aria-hidden": "true" },
     h("span.muted", null,
-      clock(point?.at_ms ?? cursorMs),
+      `${moment(point?.at_ms ?? cursorMs, nowMs)} ${zone(cursorMs)}`,
       point?.nodes != null && ` · ${point.nodes} ${point.nodes === 1 ? "node" : "nodes"}`),
     point ? spec.series.map((it) =>
       h("div", null, swatch(it), it.name, h("strong", null, spec.format(point[it.field]))))
@@ -141,8 +151,12 @@ function timeTicks(startMs, endMs) {
   const rangeMs = endMs - startMs;
   const stepMs = 1000 * (TICK_STEPS.find((it) => rangeMs / it <= 5000) ?? TICK_STEPS.at(-1));
   const ticks = [];
-  for (let ms = Math.ceil(startMs / stepMs) * stepMs; ms < endMs - rangeMs / 25; ms += stepMs) {
-    ticks.push([ms, clock(ms).slice(0, stepMs < 60000 ? 8 : 5)]);
+  // Ticks are at round local times, so midnight is one of them. It shows the new date.
+  const offsetMs = new Date(endMs).getTimezoneOffset() * 60000;
+  const firstMs = Math.ceil((startMs - offsetMs) / stepMs) * stepMs + offsetMs;
+  for (let ms = firstMs; ms < endMs - rangeMs / 25; ms += stepMs) {
+    const time = clock(ms);
+    ticks.push([ms, time === "00:00:00" ? day(ms) : time.slice(0, stepMs < 60000 ? 8 : 5)]);
   }
   return ticks;
 }

@@ -2,11 +2,11 @@
 
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
-import { bytes, duration, signed } from "./format.js";
+import { bytes, duration, plural, signed, zone } from "./format.js";
 import { state } from "./model.js";
 import { kvctl } from "./shell.js";
 import {
-  card, commandCard, heading, meter, missingNote, select, table, withCode,
+  card, commandCard, empty, heading, meter, missingNote, select, table, withCode,
 } from "./widgets.js";
 
 const KEYSPACE_PARTS = ["live", "garbage", "journal", "log"];
@@ -19,16 +19,20 @@ function view() {
   const { nodes, total, silent, selection } = state.disk;
   const parts = selection.keyspace ? KEYSPACE_PARTS : NODE_PARTS;
   const chosen = nodes.filter(({ node }) => !selection.node || node === selection.node);
+  const names = new Set([...nodes.map(({ node }) => node), ...silent]);
+  // Only the engine lsm tells the shares of keyspaces.
+  const isKnown = total !== null &&
+    (!selection.keyspace || chosen.some(({ keyspaces }) => selection.keyspace in keyspaces));
   const room = (node) => node.free_bytes && Math.max(0, node.free_bytes - node.kept_free_bytes);
   return [
     heading("Disk", "The parts of a node sum to the size of its data directory",
       h("div.row.inline", null,
-        filter("Node", "node", nodes.map(({ node }) => node)),
+        filter("Node", "node", [...names]),
         filter("Keyspace", "keyspace", state.cluster.keyspaces.map(({ name }) => name)))),
     missingNote(silent),
-    history(parts),
-    card("Parts", null, table("Parts", partColumns(total), parts)),
-    card("Keyspaces", h("span.muted", null, selection.node ?? "all replicas"),
+    isKnown ? history(parts) : h("section.card", null, unknown(selection, total)),
+    isKnown && card("Parts", null, table("Parts", partColumns(total), parts)),
+    isKnown && card("Keyspaces", h("span.muted", null, selection.node ?? "all nodes below"),
       table("Disk by keyspace", sizeColumns("keyspace", KEYSPACE_PARTS), byKeyspace(chosen))),
     card("Nodes", null, table("Disk by node", [
       ...sizeColumns("node", NODE_PARTS),
@@ -41,12 +45,18 @@ function view() {
   ];
 }
 
+function unknown({ node, keyspace }, total) {
+  if (total !== null) return empty("Unknown", `The engine does not tell the size of ${keyspace}.`);
+  return empty("Unknown", `${node ?? "No node"} has ${node ? "not " : ""}reported its disk usage.`);
+}
+
 function history(parts) {
-  const { history: points, total, now_ms: endMs } = state.disk;
+  const { history: points, total, nodes, selection, now_ms: endMs } = state.disk;
   const spec = {
     title: "Over time",
     current: bytes(sum(total)),
-    unit: "on disk",
+    unit: `on disk, on ${selection.node ?? plural(nodes.length, "node")}` +
+      ` · times in ${zone(endMs)}`,
     series: parts.map((part) => ({ field: part, name: part, class: `part-${part}` })),
     format: bytes,
     formatAxis: bytes,
@@ -99,13 +109,14 @@ function byKeyspace(nodes) {
 
 function filter(label, field, names) {
   const onchange = ({ target }) => location.assign(linkWith(field, target.value));
-  return select(label, { value: state.query.get(field) ?? "", onchange },
-    [["", "all"], ...names.map((name) => [name, name])]);
+  const value = state.disk.selection[field] ?? "";
+  const options = [...new Set([...names, value])].filter(Boolean).map((name) => [name, name]);
+  return select(label, { value, onchange }, [["", "all"], ...options]);
 }
 
 /** The address of this page with one filter changed. */
 function linkWith(field, value) {
-  const query = new URLSearchParams(state.query);
+  const query = new URLSearchParams(state.selectionFailure ? {} : state.query);
   if (value) query.set(field, value);
   else query.delete(field);
   return `#/disk?${query}`;

@@ -1,20 +1,27 @@
 // Recent changes of the cluster, newest first.
 
 import { h } from "./dom.js";
-import { clock, dateTime, duration } from "./format.js";
+import { dateTime, duration, moment, zone } from "./format.js";
 import { state, update } from "./model.js";
 import { kvctl } from "./shell.js";
-import { commandCard, empty, heading, icon, select } from "./widgets.js";
+import { commandCard, empty, heading, icon, select, withCode } from "./widgets.js";
 
 const TONES = new Map(Object.entries({
   up: "good",
   restarted: "good",
   rebalance_finished: "good",
   recovery_finished: "good",
+  rebuild_finished: "good",
+  catch_up_finished: "good",
+  quorum_regained: "good",
   joined: "busy",
   rebalance_started: "busy",
   suspect: "warn",
   recovery_started: "warn",
+  rebuild_started: "warn",
+  catch_up_started: "warn",
+  stopped: "warn",
+  quorum_lost: "bad",
   unreachable: "bad",
   down: "bad",
 }));
@@ -38,14 +45,14 @@ export function eventList(shown) {
   if (shown.length === 0) return empty("No events", "Membership and layout changes appear here.");
   return h("ol.events", null, shown.map((event) =>
     h("li", { key: `${event.at} ${event.message}` },
-      h("time.muted", { title: dateTime(event.at) }, clock(event.at)),
+      h("time.muted", { title: dateTime(event.at) }, moment(event.at, state.cluster.now_ms)),
       icon(TONES.get(event.kind) ?? "idle"),
-      h("span", null, event.message),
+      h("span", null, withCode(event.message)),
       h("span.muted.age", null, `${duration(state.cluster.now_ms - event.at)} ago`))));
 }
 
 function view() {
-  const { node } = state.cluster;
+  const { node, now_ms: nowMs } = state.cluster;
   const all = latestEvents();
   const names = [...new Set([chosen, ...all.map(nodeOf)])].filter(Boolean)
     .sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
@@ -54,7 +61,8 @@ function view() {
     update();
   };
   return [
-    heading("Events", `What ${node} has observed since it started, newest first`,
+    heading("Events",
+      `What ${node} has observed since it started, newest first · times in ${zone(nowMs)}`,
       h("div.row.inline", null, select("Node", { value: chosen, onchange },
         [["", "All nodes"], ...names.map((name) => [name, name])]))),
     h("section.card", null, eventList(all.filter((event) => !chosen || nodeOf(event) === chosen))),

@@ -20,7 +20,23 @@ export const bytes = known((value) =>
   scaled(Math.round(value), 1000, [" B", " kB", " MB", " GB", " TB"]));
 export const percent = known((share) => `${Number((share * 100).toFixed(share < 0.1 ? 1 : 0))}%`);
 export const clock = known((ms) => new Date(ms).toLocaleTimeString("en-GB"));
-export const dateTime = known((ms) => new Date(ms).toLocaleString("sv"));
+export const day = known((ms) =>
+  new Date(ms).toLocaleDateString("en-GB", { day: "numeric", month: "short" }));
+export const dateTime = known((ms) => `${new Date(ms).toLocaleString("sv")} ${zone(ms)}`);
+export const zonedClock = known((ms) => `${clock(ms)} ${zone(ms)}`);
+
+/** The browser's time zone at a time, such as "UTC+5:30". */
+export function zone(ms) {
+  const minutes = -new Date(ms).getTimezoneOffset();
+  if (minutes === 0) return "UTC";
+  const hours = `UTC${minutes > 0 ? "+" : "−"}${Math.floor(Math.abs(minutes) / 60)}`;
+  return minutes % 60 === 0 ? hours : `${hours}:${Math.abs(minutes) % 60}`;
+}
+
+/** The time of day, with its date unless that is the date of `nowMs`. */
+export function moment(ms, nowMs) {
+  return day(ms) === day(nowMs) ? clock(ms) : `${day(ms)} ${clock(ms)}`;
+}
 
 export const duration = known((ms) => {
   const seconds = Math.max(0, Math.round(ms / 1000));
@@ -28,6 +44,17 @@ export const duration = known((ms) => {
   if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
   if (seconds < 172800) return `${Math.floor(seconds / 3600)} h`;
   return `${Math.floor(seconds / 86400)} d`;
+});
+
+/** A setting, without rounding: "2 h 30 min". */
+export const exactDuration = known((ms) => {
+  const parts = [];
+  let rest = ms;
+  for (const [unit, size] of Object.entries({ d: 864e5, h: 36e5, min: 6e4, s: 1000, ms: 1 })) {
+    if (rest >= size) parts.push(`${Math.floor(rest / size)} ${unit}`);
+    rest %= size;
+  }
+  return parts.join(" ") || "0 s";
 });
 
 /** A change with its sign. */

@@ -2,11 +2,10 @@
 
 import { hasToken } from "./api.js";
 import { h } from "./dom.js";
-import { clock, duration } from "./format.js";
 import { logOut, showLogin } from "./login.js";
-import { byName, state } from "./model.js";
+import { byName, isMember, state } from "./model.js";
 import { themeButton } from "./theme.js";
-import { icon } from "./widgets.js";
+import { dataAge, icon } from "./widgets.js";
 
 export function frame(pages, content) {
   const isStale = state.failure && state.cluster && !state.login;
@@ -49,23 +48,21 @@ function account() {
 }
 
 function banner() {
-  const { failure, who, updatedAt } = state;
+  const { failure, who } = state;
   const verb = failure.kind === "unreachable" ? "is not responding" : "returned an error";
-  const age = updatedAt &&
-    `The data below is ${duration(Date.now() - updatedAt)} old, from ${clock(updatedAt)}. `;
   const others = otherConsoles();
   return h("div.banner", null, h("div", null,
     icon("bad"),
     h("p", null,
       h("strong", { role: "alert" }, `${who?.node ?? "The node"} ${verb}: ${failure.message}. `),
-      h("span", null, age, "Retrying.")),
+      h("span", null, dataAge(), "Retrying.")),
     others.length > 0 && h("p.others", null, "Other consoles:", others)));
 }
 
 function otherConsoles() {
   const { members = [], node } = state.cluster ?? {};
   return members
-    .filter((it) => !["left", "removed"].includes(it.state))
+    .filter((it) => isMember(it) && it.state !== "left")
     .filter((it) => it.name !== node && /^https?:\/\//.test(it.console))
     .sort((a, b) => (b.state === "up") - (a.state === "up") || byName(a, b))
     .slice(0, 8)

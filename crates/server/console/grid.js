@@ -12,11 +12,13 @@ const KINDS = {
   lost: ["Replica on an unavailable node", "m4 4l8 8m0-8l-8 8"],
   arriving: ["Receiving", "m8 2l6.5 12h-13z"],
   planned: ["Waiting to receive", "m8 3.5l5 9.5h-10z"],
+  stuck: ["Stuck", "m8 3.5l5 9.5h-10zm0 4v3"],
   departing: ["Moving away", "m2 2h12l-6 12z"],
-  synced: ["In sync", "m4.5 8.5l2.5 2.5l4.5-6"],
-  unsynced: ["Differs, or not compared yet", "m8 4l4 4l-4 4l-4-4z"],
+  synced: ["Replicas agree", "m4.5 8.5l2.5 2.5l4.5-6"],
+  unsynced: ["Not confirmed yet", "m8 4l4 4l-4 4l-4-4z"],
+  lagging: ["A replica is down or behind", "m8 3l5 5l-5 5l-5-5z"],
 };
-const SYNC_KINDS = { s: "synced", u: "unsynced" };
+const SYNC_KINDS = { s: "synced", u: "unsynced", x: "lagging" };
 
 export function legend() {
   return h("ul.legend", { "aria-label": "Legend" }, Object.entries(KINDS).map(([kind, [name]]) =>
@@ -51,10 +53,11 @@ export function grid(map, { first, end, rows, chosen, choose }) {
       h("div.ruler", null, Array.from({ length: columns / 8 }, (_, index) =>
         h("span", null, index * 8 < length && start + index * 8))),
       rows.map((node) => {
-        const isLost = ["bad", "warn"].includes(toneOf(memberNamed(map.nodes[node])?.state));
+        const tone = toneOf(memberNamed(map.nodes[node])?.state);
+        const isLost = ["bad", "warn", "idle"].includes(tone);
         return row(map.nodes[node], (it) => kindOf(node, map.holders[it], moves.get(it), isLost));
       }),
-      row("repair", (partition) => SYNC_KINDS[map.sync[partition]])));
+      row("sync", (partition) => SYNC_KINDS[map.sync[partition]])));
   }
   return h("div.grid", {
     tabindex: 0,
@@ -66,6 +69,7 @@ export function grid(map, { first, end, rows, chosen, choose }) {
 
 function kindOf(node, holders, moves = [], isLost) {
   const incoming = moves.find((move) => move.to === node);
+  if (incoming?.stuck) return "stuck";
   if (incoming) return incoming.begun ? "arriving" : "planned";
   if (!holders.includes(node)) return undefined;
   if (isLost) return "lost";

@@ -2,7 +2,7 @@
 
 import { getJson } from "./api.js";
 import { h } from "./dom.js";
-import { clock, printable } from "./format.js";
+import { printable, zonedClock } from "./format.js";
 import { listingCard } from "./listing.js";
 import { showLogin } from "./login.js";
 import { state, update } from "./model.js";
@@ -11,7 +11,7 @@ import { kvctl } from "./shell.js";
 import { valueView } from "./value.js";
 import { card, commandCard, empty, heading, note, select } from "./widgets.js";
 
-export const key = { path: "key", title: "Key", isAboutData: true, view };
+export const key = { path: "key", title: "Key", isAboutData: true, view, onRoute };
 
 function view() {
   const title = heading("Key", "Look up a value, and see what each replica stores");
@@ -32,7 +32,7 @@ function noAccess() {
   return empty("Keys are hidden",
     "This port shows keys and values only to a user who may read them. ",
     hasUsers ? h("button", { onclick: showLogin }, "Log in") : [
-      "Create one with ", h("code", null, "kvctl user create"),
+      "Create one with ", h("code", null, kvctl("user create NAME --read default")),
       ", or start the node with ", h("code", null, "--console data"), ".",
     ]);
 }
@@ -50,8 +50,8 @@ function askedFor() {
 
 function startLookup(query) {
   const lookup = { query, data: null, error: null, trace: null, forms: [], downloadError: null };
-  getJson("key", query)
-    .then((data) => ({ data }), (error) => ({ error }))
+  find(query)
+    .catch((error) => ({ error }))
     .then((outcome) => {
       Object.assign(lookup, outcome);
       update();
@@ -59,9 +59,29 @@ function startLookup(query) {
   return lookup;
 }
 
+/** A binary key is shown as 0xfffe, which can also be the text of a key. The text comes first. */
+async function find(query) {
+  const data = await getJson("key", query);
+  const [, hex] = query.key?.match(/^0x((?:[0-9a-f]{2})+)$/i) ?? [];
+  if (hex === undefined || data.read.found !== false) return { data };
+  const binaryQuery = { keyspace: query.keyspace, key_hex: hex };
+  const binary = await getJson("key", binaryQuery);
+  return binary.read.found ? { data: binary, query: binaryQuery } : { data };
+}
+
+/** Discards edits of the form that were not submitted, so that it names what the page shows. */
+function onRoute() {
+  const fields = document.getElementById("keyspace")?.form.elements;
+  if (!fields) return;
+  const query = askedFor();
+  fields.keyspace.value = keyspace();
+  fields.key.value = query?.key ?? query?.key_hex ?? "";
+  fields.hex.checked = query?.key_hex !== undefined;
+}
+
 function form(query) {
   const names = [...new Set([...state.who.readable, keyspace()])].sort();
-  return h("form.card.row", { onsubmit: submit },
+  return h("form.card.row", { onsubmit: submit, autocomplete: "off" },
     select("Keyspace", { id: "keyspace", value: keyspace() }, names.map((it) => [it, it])),
     h("label.field.grow", null, "Key",
       h("input", {
@@ -80,7 +100,8 @@ function submit(event) {
   event.preventDefault();
   const fields = event.target.elements;
   const name = fields.hex.checked ? "key_hex" : "key";
-  const query = new URLSearchParams({ keyspace: fields.keyspace.value, [name]: fields.key.value });
+  const typed = fields.hex.checked ? fields.key.value.replace(/^0x|\s/gi, "") : fields.key.value;
+  const query = new URLSearchParams({ keyspace: fields.keyspace.value, [name]: typed });
   if (String(query) === String(state.query)) update({ lookup: null });
   else location.hash = `#/key?${query}`;
 }
@@ -92,13 +113,16 @@ function result(lookup) {
   const line = (words, ...more) => kvctl(words, [data.key, ...more], data.keyspace);
   return [
     card(h("span.key", null, printable(data.key)),
-      h("span.muted", null, `${data.keyspace} (${data.mode}) · read at ${clock(data.now_ms)}`),
+      h("span.muted", null, `${data.keyspace} (${data.mode}) · `,
+        `read at ${zonedClock(data.now_ms)}`),
       values(lookup, data.read)),
     replicasCard(data.why),
     traceCard(lookup),
     line("get") === null ? note("idle", "This key has a NUL byte, which kvctl cannot be passed.")
       : commandCard([
-        ["Read it", line("get")],
+        data.read.values.some((value) => value.too_large)
+          ? ["Read it, in an export of its keyspace", kvctl("export", [], data.keyspace)]
+          : ["Read it", line("get")],
         ["Inspect its replicas", line("why")],
         ["Write it", line("put", "VALUE")],
         ["Delete it", line("del")],

@@ -1,10 +1,12 @@
 // The keyspaces, with their settings, size and load.
 
 import { h } from "./dom.js";
-import { bytes, count, duration, percent, plural, rate } from "./format.js";
+import { bytes, count, exactDuration, percent, plural, rate } from "./format.js";
 import { byName, state, update } from "./model.js";
 import { kvctl } from "./shell.js";
-import { badge, card, command, heading, meter, missingNote, select, table } from "./widgets.js";
+import {
+  badge, card, command, heading, hiddenKeyspacesNote, meter, missingNote, select, table,
+} from "./widgets.js";
 
 const COLUMNS = [
   { title: "Keyspace", class: "name", cell: name },
@@ -12,8 +14,9 @@ const COLUMNS = [
   { title: "Placement", cell: placement },
   { title: "Quorum", cell: (it) => it.consistency },
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
-  { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : duration(it.ttl_ms)) },
+  { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : exactDuration(it.ttl_ms)) },
   { title: "Size limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
+  { title: "Keys", class: "number", cell: (it) => count(it.keys) },
   { title: "Stored", class: "number", cell: ({ stats }) => bytes(stats?.bytes) },
   { title: "Reads/s", class: "number", cell: ({ stats }) => rate(stats?.reads_per_second) },
   { title: "Writes/s", class: "number", cell: ({ stats }) => rate(stats?.writes_per_second) },
@@ -37,12 +40,16 @@ export const keyspaces = { path: "keyspaces", title: "Keyspaces", view };
 function view() {
   const all = state.cluster.keyspaces.toSorted(byName);
   const names = all.map((keyspace) => keyspace.name);
+  const hidden = state.cluster.hidden_keyspaces;
   return [
-    heading("Keyspaces", `${plural(all.length, "keyspace")} · sizes include all replicas`),
+    heading("Keyspaces", `${plural(all.length + hidden, "keyspace")} · keys are estimated` +
+      " · sizes include all replicas"),
     missingNote(state.cluster.stats.silent),
-    h("section.card", null, table("Keyspaces", COLUMNS, all, (keyspace) => keyspace.name)),
+    hiddenKeyspacesNote(hidden),
+    all.length > 0 &&
+      h("section.card", null, table("Keyspaces", COLUMNS, all, (keyspace) => keyspace.name)),
     caches(all.filter(({ stats }) => stats?.cache)),
-    commands(names, names.includes(chosen) ? chosen : names[0] ?? "default"),
+    all.length > 0 && commands(names, names.includes(chosen) ? chosen : names[0]),
   ];
 }
 

@@ -43,8 +43,10 @@ function results({ query, page, error, isLoading }) {
   return h("div.listing", { "aria-busy": String(isLoading) },
     h("div.row", { role: "status" },
       h("span.grow", null, `${plural(page.keys.length, "key")} in ${query.keyspace}`),
-      page.partial ? badge("warn", "partial") : badge("good", "complete")),
-    page.partial && h("p.muted", null, "One page, in partition order. More keys may match."),
+      page.cursor ? badge("warn", "partial")
+        : badge("good", page.partial ? "last page" : "complete")),
+    page.stopped_by && note("warn", `The scan stopped early: ${page.stopped_by.message}`),
+    page.cursor && h("p.muted", null, "One page, in partition order. More keys may match."),
     h("ul", null, page.keys.map(({ key, type }) => h("li", { key: key.hex },
       h("a.key", { href: keyLink(query.keyspace, key) }, printable(key)),
       h("span.muted", null, type)))),

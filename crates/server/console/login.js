@@ -4,6 +4,7 @@ import { getJson, setToken } from "./api.js";
 import { h } from "./dom.js";
 import { reset, state, update } from "./model.js";
 import { refresh } from "./poll.js";
+import { kvctl } from "./shell.js";
 import { command, note } from "./widgets.js";
 
 export function showLogin() {
@@ -39,7 +40,8 @@ export function loginForm() {
       h("button.primary", { type: "submit" }, "Log in"),
       !isRequired &&
         h("button", { type: "button", onclick: () => update({ login: null }) }, "Cancel")),
-    command("An admin creates a user for the console with", "kvctl user create NAME --monitor"));
+    command("An admin creates a user for the console with",
+      kvctl("user create NAME --monitor")));
 }
 
 async function submit(event) {

@@ -24,8 +24,10 @@ const noData = () => ({
   clients: null,
   disk: null,
   ranges: null,
-  /** When `cluster` arrived, on the browser's clock. */
-  updatedAt: null,
+  /** When `cluster`, `history` and each page's source arrived, on the browser's clock. */
+  arrivals: {},
+  /** Why the page shows everything, instead of the selection in its address. */
+  selectionFailure: null,
   /** Why the last poll failed, and why the current page's own request did. */
   failure: null,
   pageFailure: null,
@@ -36,7 +38,12 @@ const noData = () => ({
   listing: null,
 });
 
-export const state = { ...noData(), page: null, query: new URLSearchParams(), rangeSeconds: 120 };
+export const state = {
+  ...noData(),
+  page: null,
+  query: new URLSearchParams(),
+  rangeSeconds: Number(history.state?.rangeSeconds) || 120,
+};
 
 let listener = () => {};
 
@@ -47,12 +54,33 @@ export function onUpdate(callback) {
 /** Changes the state, and redraws. */
 export function update(changes) {
   Object.assign(state, changes);
+  // The entry in the browser's history survives a reload.
+  const { rangeSeconds } = state;
+  if (history.state?.rangeSeconds !== rangeSeconds) history.replaceState({ rangeSeconds }, "");
   listener();
 }
 
 /** Forgets all data, as on logout. */
 export function reset(changes) {
   update({ ...noData(), ...changes });
+}
+
+/** When the oldest figures on the current page arrived; `undefined` if it has none. */
+export function shownSince() {
+  const { page, arrivals } = state;
+  // A key is not polled, and carries the time of its read.
+  if (page.isAboutData) return undefined;
+  return arrivals[page.source ?? (page.hasCharts ? "history" : "cluster")];
+}
+
+/** The health problems of one kind. */
+export function problemsOf(kind) {
+  return state.cluster.health.problems.filter((problem) => problem.kind === kind);
+}
+
+/** Whether a node still belongs to the cluster. One that was only stopped keeps its partitions. */
+export function isMember({ state: memberState, partitions }) {
+  return memberState !== "removed" && !(memberState === "left" && partitions === 0);
 }
 
 export function servingMember() {
@@ -88,6 +116,8 @@ export function conditionsOf(member) {
     member.disk_low && ["bad", "disk almost full"],
     member.clock_wrong && ["bad", "clock wrong"],
     member.verification?.diverged_keys > 0 && ["warn", "diverged"],
+    problemsOf("behind").some(({ node }) => node === member.name) && ["warn", "catching up"],
+    member.state === "left" && isMember(member) && ["bad", "stopped, with replicas"],
     recovering && ["warn", `recovering ${recovering.done}/${recovering.total}`],
     isOlder(member) && ["idle", "older version"],
     isSilent && isExpected && ["warn", "no response"],

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { UNKNOWN, bytes, count, duration, micros, percent, plural, rate } from "./format.js";
-import { byName, state, statsOf, throughput, toneOf } from "./model.js";
+import { byName, isMember, state, statsOf, throughput, toneOf } from "./model.js";
 import { kvctl } from "./shell.js";
 import { command, conditionBadges, facts, heading, meter, stateBadge } from "./widgets.js";
 
@@ -13,8 +13,8 @@ function view() {
   const centres = groups(members, "dc");
   return [
     heading("Nodes",
-      `${plural(members.length, "node")} in ${plural(centres.length, "data centre")}, ` +
-      `as ${node} sees them`),
+      `${plural(members.filter(isMember).length, "node")} in ` +
+      `${plural(centres.length, "data centre")}, as ${node} sees them`),
     centres.map(centre),
   ];
 }
@@ -32,7 +32,7 @@ function centre({ name, members }) {
   return h("section.centre", { key: name },
     h("div.section-head", null,
       h("h2", null, h("span.muted", null, "Data centre "), name),
-      h("span.muted", null, `${up} of ${members.length} running`)),
+      h("span.muted", null, `${up} of ${members.filter(isMember).length} running`)),
     h("div.racks", null, groups(members, "rack").map((rack) =>
       h("section.rack", { key: rack.name, class: `holds-${Math.min(rack.members.length, 3)}` },
         h("h3", null, h("span.muted", null, "Rack "), rack.name),
@@ -49,7 +49,7 @@ function nodeCard(member) {
     member.voter && "voter",
     `weight ${member.weight}`,
   ];
-  const isLost = toneOf(member.state) === "bad";
+  const isLost = toneOf(member.state) === "bad" || member.state === "left" && isMember(member);
   return h("article.card.node", {
     key: member.id,
     class: toneOf(member.state),
@@ -64,7 +64,7 @@ function nodeCard(member) {
       ["p99", micros(traffic?.latency?.p99_us)],
       ["Partitions", count(member.partitions)],
       ["Leads", count(gauges?.leads)],
-      ["Stored", bytes(member.bytes)],
+      [isLost ? "Stored, last known" : "Stored", bytes(member.bytes)],
       ["Hints held", count(gauges?.hints)],
       ["CPU", percent(activity?.cpu_cores)],
       ["Memory", share(load?.memory_permille)],
@@ -93,6 +93,7 @@ function ago(ms) {
 function commands({ name, partitions, weight, state: memberState }, isLost) {
   if (isLost) {
     return [
+      ["Restart it, and wait until it has caught up", kvctl("health --wait 10m")],
       ["Replace it with NEW, if it is lost", kvctl("node replace --lost", [name, "NEW"])],
       ["Remove it, if it is permanently lost", kvctl("node remove --lost", [name])],
     ];

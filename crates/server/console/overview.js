@@ -1,21 +1,24 @@
 // The overview: health and its reasons, live charts, the nodes at a glance, and recent events.
 
-import { chart } from "./chart.js";
+import { chart, partialRuns } from "./chart.js";
 import { h } from "./dom.js";
 import { eventList, latestEvents } from "./events.js";
 import {
-  UNKNOWN, bytes, compact, count, duration, micros, percent, plural, rate,
+  UNKNOWN, bytes, compact, count, duration, micros, percent, plural, rate, zone,
 } from "./format.js";
-import { byName, memberNamed, state, statsOf, throughput, toneOf, update } from "./model.js";
+import {
+  byName, isMember, memberNamed, state, statsOf, throughput, toneOf, update,
+} from "./model.js";
 import { refresh } from "./poll.js";
+import { safetyAnswers } from "./safety.js";
 import { kvctl } from "./shell.js";
 import {
-  card, choice, command, conditionBadges, facts, icon, missingNote, stateBadge, withCode,
+  card, choice, command, conditionBadges, facts, icon, missingNote, note, stateBadge, withCode,
 } from "./widgets.js";
 
 const RANGES = [[120, "2 min"], [600, "10 min"], [1800, "30 min"], [3600, "1 h"]];
 
-/** For each kind of problem: what to do, and the command that helps. */
+/** For each kind of problem: what to do, the command that helps, and any last resort. */
 const REMEDIES = new Map(Object.entries({
   no_quorum: () => ["Bring back the nodes that it names, then check:", kvctl("health")],
   no_metadata_quorum: () => ["Bring back the voters that it names:", kvctl("cluster show")],
@@ -24,7 +27,6 @@ const REMEDIES = new Map(Object.entries({
   link_cut: () => ["Repair the network between them, then check:", kvctl("health")],
   journal_blocked: () => ["Start the nodes that are down, or compare:", kvctl("history list")],
   corrupt: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
-  behind: () => ["It fetches the writes that it has missed. Follow it:", kvctl("status")],
   node_down: nodeDownRemedy,
   store_failed: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
   recovering: () => ["It resyncs from the other replicas. Follow it:", kvctl("status --watch")],
@@ -51,11 +53,13 @@ function view() {
   return [
     verdict(cluster),
     h("div.section-head", null,
-      h("h2", null, "Client requests"),
+      h("h2", null, "Client requests", h("span.muted", null, ` · times in ${zone(shown.endMs)}`)),
       choice("Time range", RANGES, rangeSeconds, chooseRange)),
     missingNote(cluster.stats.silent),
     h("div.charts", null,
       charts(cluster.stats.total).map((it) => chart(it, shown, rangeSeconds * 1000))),
+    partialRuns(shown.points, shown.nodes, shown.step_ms).length > 0 &&
+      note("idle", `Shaded times cover fewer than ${plural(shown.nodes, "node")}.`),
     h("div.split", null,
       card("Nodes", h("a", { href: "#/nodes" }, "All details"),
         h("ul.strip", null, cluster.members.toSorted(byName).map(nodeTile))),
@@ -66,7 +70,7 @@ function view() {
 
 function verdict(cluster) {
   const { healthy, problems, moves, nodes_up: nodesUp } = cluster.health;
-  const members = cluster.members.filter((member) => !["left", "removed"].includes(member.state));
+  const members = cluster.members.filter(isMember);
   const word = healthy ? "Healthy" : "Unhealthy";
   const known = healthy ? "good" : "bad";
   const tone = state.failure ? "unknown" : known;
@@ -75,8 +79,12 @@ function verdict(cluster) {
     problems.length > 0 && plural(problems.length, "problem"),
     moves > 0 && `rebalancing, ${plural(moves, "replica")} to move`,
   ];
-  const held = cluster.stats.nodes.flatMap(({ gauges }) => gauges?.hints ?? []);
-  const hints = held.length > 0 ? held.reduce((sum, number) => sum + number) : null;
+  const gauges = members.flatMap((member) => statsOf(member)?.gauges ?? []);
+  const sum = (field) =>
+    (gauges.length > 0 ? gauges.reduce((total, own) => total + own[field], 0) : null);
+  const covered = gauges.length < members.length
+    ? `on ${gauges.length} of ${members.length} nodes` : `on ${plural(members.length, "node")}`;
+  const figure = (value, meaning) => [h("span", null, value), h("small.muted", null, meaning)];
   const backup = cluster.last_backup;
   return h("section.card.verdict", { class: tone },
     h("div.verdict-head", null,
@@ -87,12 +95,15 @@ function verdict(cluster) {
       facts([
         ["Replication", cluster.replication ?? UNKNOWN],
         ["Partitions", count(cluster.partitions || null)],
-        ["Stored", bytes(members.reduce((sum, member) => sum + (member.bytes ?? 0), 0))],
-        ["Pending hints", count(hints)],
+        ["Keys", figure(count(cluster.keys), "estimated")],
+        ["Stored", figure(bytes(sum("store_bytes")),
+          [`all copies ${covered}, without `, h("a", { href: "#/disk" }, "logs")])],
+        ["Pending hints", figure(count(sum("hints")), covered)],
         ["Last backup", backup ? `${duration(backup.age_ms)} ago` : "none"],
       ])),
+    safetyAnswers(cluster),
     h("ul.problems", null,
-      problems.map(problem),
+      problems.filter(({ kind }) => kind !== "behind").map(problem),
       [...otherWarnings(cluster), ...redisNotes(cluster)].map((it) =>
         h("li", { key: it }, icon("warn"), h("p", null, withCode(it))))));
 }
@@ -113,7 +124,8 @@ function problem({ kind, node, message }) {
   return h("li", { key: `${kind} ${node ?? message}` },
     icon("bad"),
     h("p", null, h("strong", null, withCode(message)), h("span.muted", null, remedy[0])),
-    command(null, remedy[1]));
+    command(null, remedy[1]),
+    remedy[2]);
 }
 
 /** Removal is offered only for a node that is known to be down, and while the voters can agree. */
@@ -123,11 +135,18 @@ function nodeDownRemedy([name]) {
   if (lost.length > 0 && 2 * lost.length >= voters.length) {
     return ["Restart it. Too few voters are up to change the cluster:", kvctl("cluster show")];
   }
-  if (memberNamed(name)?.state !== "down") {
+  if (!["down", "left"].includes(memberNamed(name)?.state)) {
     return ["Check its process and its network, and follow its state:", kvctl("status --watch")];
   }
-  const advice = "Restart it. Only if it is permanently lost, remove it:";
-  return [advice, kvctl("node remove --lost", [name])];
+  return [
+    "Restart it, and it catches up by itself. Then check:",
+    kvctl("health --wait 10m"),
+    h("details", null,
+      h("summary", null, "If it is permanently lost"),
+      h("p.muted", null, "Start a node with its name and an empty directory, which rebuilds it."),
+      command("Or remove it, and lose the writes that only it has",
+        kvctl("node remove --lost", [name]))),
+  ];
 }
 
 function charts(traffic) {

@@ -3,9 +3,11 @@
 import { h } from "./dom.js";
 import { UNKNOWN, bytes, count, list, plural } from "./format.js";
 import { grid, legend } from "./grid.js";
-import { state, update } from "./model.js";
+import { problemsOf, state, update } from "./model.js";
 import { kvctl } from "./shell.js";
-import { card, commandCard, empty, facts, heading, meter, select } from "./widgets.js";
+import {
+  card, commandCard, empty, facts, heading, meter, note, select, withCode,
+} from "./widgets.js";
 
 /** A cluster may have 65,536 partitions; the grid shows this many at a time. */
 const PAGE = 256;
@@ -16,7 +18,7 @@ const shown = { node: "", first: 0, chosen: null };
 export const partitions = { path: "partitions", title: "Partitions", source: "partitions", view };
 
 function view() {
-  const map = state.partitions;
+  const map = withStuckMoves(state.partitions);
   if (map.count === 0) {
     return [
       heading("Partitions"),
@@ -47,6 +49,14 @@ function view() {
   ];
 }
 
+/** Marks the moves that need a node for which health reports a stall. Some stalls affect all. */
+function withStuckMoves(map) {
+  const stalls = problemsOf("rebalance_stuck");
+  const isStuck = ({ partition, to }) => stalls.some(({ node }) =>
+    node === null || [to, ...map.holders[partition]].some((index) => map.nodes[index] === node));
+  return { ...map, moves: map.moves.map((move) => ({ ...move, stuck: isStuck(move) })) };
+}
+
 function show(changes) {
   Object.assign(shown, changes);
   update();
@@ -66,37 +76,47 @@ function filters(map, nodes) {
 
 function rebalancing({ moves, move_count: total, nodes, bytes_to_move: remaining }) {
   const targets = [...new Set(moves.flatMap((move) => nodes[move.to] ?? []))];
+  const stuck = moves.filter((move) => move.stuck).length;
   return card("Rebalancing",
     h("span.muted", null, moves.length === 0 ? "No moves are pending"
       : targets.length > 0 && `To ${list(targets)}`),
     facts([
       ["Replicas to move", count(total)],
-      ["Moving now", count(moves.filter((move) => move.begun).length)],
+      ["Moving now", count(moves.filter((move) => move.begun && !move.stuck).length)],
+      stuck > 0 && ["Stuck", count(stuck)],
       ["Data to move", bytes(remaining)],
-    ]));
+    ]),
+    problemsOf("rebalance_stuck").map(({ message }) => note("bad", withCode(message))));
 }
 
 function repair({ sync, repair: counters, node }) {
   const synced = sync.replace(/[^s]/g, "").length;
   const held = sync.replaceAll("-", "").length;
-  return card("Repair", h("span.muted", null, `As ${node} sees its own partitions`),
+  const lagging = sync.replace(/[^x]/g, "").length;
+  return card("Repair", h("span.muted", null, "Confirmed by every replica"),
     facts([
       ["Confirmed in sync",
         held > 0 ? meter(synced / held, `${count(synced)} of ${count(held)}`) : UNKNOWN],
-      ["Comparisons due", count(counters?.waiting)],
-      ["Keys fetched", count(counters?.keys)],
-    ]));
+      [`Comparisons due on ${node}`, count(counters?.waiting)],
+      [`Keys fetched by ${node}`, count(counters?.keys)],
+    ]),
+    lagging > 0 &&
+      note("warn", `In ${plural(lagging, "partition")}, a replica is down or behind.`));
 }
 
-function describe({ holders, nodes, moves, sync, node }, partition) {
+function describe({ holders, nodes, moves, sync }, partition) {
   if (partition === null) return "Point at a partition, or use the arrow keys, for its details.";
-  const move = ({ from, to, begun }) => {
+  const move = ({ from, to, begun, stuck }) => {
     const what = from == null ? `Adding a replica on ${nodes[to]}`
       : to == null ? `Removing the replica on ${nodes[from]}`
       : `Moving from ${nodes[from]} to ${nodes[to]}`;
-    return `${what} (${begun ? "in progress" : "waiting"}). `;
+    return `${what} (${stuck ? "stuck" : begun ? "in progress" : "waiting"}). `;
   };
-  const repaired = { s: `In sync on ${node}.`, u: `Not known to be in sync on ${node}.` };
+  const repaired = {
+    s: "Its replicas agree.",
+    u: "Not all replicas have confirmed that they agree.",
+    x: "A replica is down or behind.",
+  };
   return [
     h("strong", null, `Partition ${partition}`),
     ` is on ${list(holders[partition].map((holder) => nodes[holder]))}. `,

@@ -1,7 +1,7 @@
 // Keeps the state current: one round of requests at a time, and none while the tab is hidden.
 
 import { POLL_TIMEOUT_MS, getJson, hasToken, setToken } from "./api.js";
-import { reset, state, update } from "./model.js";
+import { isMember, reset, state, update } from "./model.js";
 
 const PAUSE_MS = 1000;
 
@@ -25,34 +25,50 @@ export async function refresh() {
   timer = setTimeout(refresh, isWantedAgain ? 0 : PAUSE_MS);
   if (session !== state.session) return;
   const needsLogin = ["unauthenticated", "protected"].includes(changes.failure?.kind);
-  if (needsLogin) requireLogin(changes.failure);
+  if (needsLogin) return requireLogin(changes.failure);
+  const isFirst = !state.who && changes.who;
+  // Any page may hold names or values of a keyspace that the user may no longer read.
+  const isRevoked = (name) => !changes.who.readable.includes(name);
+  if (changes.who && state.who?.readable.some(isRevoked)) reset(changes);
   else update(changes);
+  if (isFirst && !changes.who.monitor && state.page.path === "") location.replace("#/key");
 }
 
 async function poll() {
   const { page, rangeSeconds } = state;
   const get = (path, query) => getJson(path, query, { timeoutMs: POLL_TIMEOUT_MS });
   // Rights change, and so does the list of keyspaces that they cover.
-  const isWhoCurrent = state.who?.monitor && !state.failure && !page.isAboutData;
-  const who = isWhoCurrent ? state.who : await get("whoami");
-  if (!who.monitor) return { who, cluster: null, failure: null, updatedAt: Date.now() };
+  const who = await get("whoami");
+  if (!who.monitor) return { who, cluster: null, failure: null };
 
   const [cluster, own] = await Promise.all([
     get("cluster", { history: page.hasCharts ? rangeSeconds : 0 }),
-    page.source && get(page.source, Object.fromEntries(state.query)).then(
-      (data) => ({ [page.source]: data }),
-      (pageFailure) => page === state.page && { pageFailure },
-    ),
+    page.source && pollSource(page, get).catch((pageFailure) =>
+      page === state.page && { pageFailure }),
   ]);
   const history = page.hasCharts ? historyOf(cluster) : state.history;
-  return { who, cluster, history, failure: null, pageFailure: null, updatedAt: Date.now(), ...own };
+  const arrivals = { ...state.arrivals, cluster: Date.now() };
+  if (page.hasCharts) arrivals.history = Date.now();
+  if (own?.[page.source]) arrivals[page.source] = Date.now();
+  return { who, cluster, history, arrivals, failure: null, pageFailure: null, ...own };
+}
+
+/** The address may select a keyspace or a node that no longer exists. */
+async function pollSource({ source }, get) {
+  const selection = Object.fromEntries(state.query);
+  try {
+    return { [source]: await get(source, selection), selectionFailure: null };
+  } catch (error) {
+    if (error.kind !== "invalid" || Object.keys(selection).length === 0) throw error;
+    return { [source]: await get(source), selectionFailure: error };
+  }
 }
 
 /** The history of the client requests, as the charts take it. */
-function historyOf({ stats, now_ms: endMs }) {
+function historyOf({ stats, members, now_ms: endMs }) {
   const points = stats.history.map(({ age_ms: ageMs, nodes, traffic }) =>
     ({ ...traffic, ...traffic?.latency, nodes, at_ms: stats.at - ageMs }));
-  return { points, step_ms: stats.step_ms || 1000, endMs };
+  return { points, step_ms: stats.step_ms || 1000, endMs, nodes: members.filter(isMember).length };
 }
 
 function requireLogin(failure) {

@@ -26,7 +26,9 @@ export function replicasCard(why) {
     { title: "Versions", class: "wide", cell: versions },
     why.replicas.some((it) => it.ballot) && { title: "Ballot", cell: (it) => it.ballot ?? UNKNOWN },
     { title: "Pending hints", cell: hints },
-    { title: "Record size", class: "number", cell: (it) => bytes(it.found ? it.bytes : null) },
+    // The record of a large value is only the root of its pages.
+    why.replicas.every((it) => it.paged_bytes == null) &&
+      { title: "Record size", class: "number", cell: (it) => bytes(it.found ? it.bytes : null) },
   ];
   const fallbacks = why.fallbacks.length > 0 && ` · fallback nodes: ${why.fallbacks.join(", ")}`;
   return card("Replicas", verdict,
@@ -63,8 +65,9 @@ function identity(replica) {
 function versions(replica) {
   if (replica.error) return note("bad", replica.error);
   if (replica.versions.length === 0) return h("span.muted", null, "no record");
+  const size = (version) => bytes(replica.paged_bytes ?? version.bytes);
   return replica.versions.map((it) => h("div", null,
-    it.tombstone ? "tombstone" : `${it.expired ? "expired value" : "value"} of ${bytes(it.bytes)}`,
+    it.tombstone ? "tombstone" : `${it.expired ? "expired value" : "value"} of ${size(it)}`,
     h("span.muted", null, ` · ${dateTime(it.at_ms)}`, it.node && ` by ${it.node}`)));
 }
 

@@ -3,8 +3,6 @@
 import { bytesOf, toHex } from "./format.js";
 import { servingMember, state } from "./model.js";
 
-const DEFAULT_ENDPOINT = "127.0.0.1:7400";
-
 /**
  * A command for the serving node. `words` is fixed text; `operands` are strings, or keys of the
  * API. Returns `null` if an operand has a NUL byte, which no program can receive as an argument.
@@ -12,10 +10,11 @@ const DEFAULT_ENDPOINT = "127.0.0.1:7400";
 export function kvctl(words, operands = [], keyspace = "default") {
   const values = operands.map((it) => (typeof it === "string" ? { text: it } : it));
   if (values.some((value) => bytesOf(value).includes(0))) return null;
-  const endpoint = target()?.client ?? DEFAULT_ENDPOINT;
+  // Before a login, the node tells nothing.
+  const endpoint = target()?.client ?? state.who?.client ?? "HOST:PORT";
   return [
     "kvctl",
-    endpoint !== DEFAULT_ENDPOINT && `-e ${quote({ text: endpoint })}`,
+    `-e ${quote({ text: endpoint })}`,
     state.who?.tls && "--tls",
     keyspace !== "default" && `-k ${quote({ text: keyspace })}`,
     words,

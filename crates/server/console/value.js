@@ -38,11 +38,10 @@ export function valueView(lookup, entry, index) {
       h("span.tag", null, type),
       h("span.muted.grow", null, about.filter(Boolean).join(" · ")),
       !collection && value.text != null && choice("Show as", FORMS, form, chooseForm),
-      !tooLarge && h("button.download", { onclick: () => download(lookup, index) }, "Download")),
+      !tooLarge && h("button.download", { onclick: () => download(lookup, entry) }, "Download")),
     lookup.data.groups?.length > 0 && table("Consumer groups", GROUP_COLUMNS, lookup.data.groups),
     collection ? elements(type, collection) : plain(value, form),
-    tooLarge && note("idle", "This value is too large to download here. Export its keyspace with " +
-      `kvctl -k ${lookup.data.keyspace} export dump.jsonl`));
+    tooLarge && note("idle", "This value is too large to download here. An export includes it."));
 }
 
 function plain(value, form) {
@@ -69,11 +68,18 @@ function hexDump(data) {
 
 function elements(type, { items, cut, count: total }) {
   const short = (blob) => blob && h("span.key", null, printable(blob), blob.cut && "…");
+  const fields = (entry) => [
+    h("dl.entry", null, entry.fields.map(({ name, value }) =>
+      [h("dt", null, short(name)), h("dd", null, short(value))])),
+    entry.field_count > entry.fields.length &&
+      h("span.muted", null, `and ${plural(entry.field_count - entry.fields.length, "more field")}`),
+  ];
   const columns = [
-    type === "list" && { title: "Index", cell: (it) => items.indexOf(it) },
+    type === "list" && { title: "Index", class: "index", cell: (it) => items.indexOf(it) },
     items.some((it) => it.name) &&
-      { title: type === "stream" ? "ID" : "Field", cell: (it) => short(it.name) },
-    { title: "Value", cell: (it) => short(it.value) },
+      { title: type === "stream" ? "ID" : "Field", class: "element", cell: (it) => short(it.name) },
+    type === "stream" ? { title: "Fields", class: "fields", cell: fields }
+      : { title: "Value", cell: (it) => short(it.value) },
     items.some((it) => it.score != null) &&
       { title: "Score", class: "number", cell: (it) => it.score },
   ];
@@ -83,13 +89,17 @@ function elements(type, { items, cut, count: total }) {
   ];
 }
 
-/** A plain link could not send the token, so the value is fetched first. */
-async function download(lookup, sibling) {
+/**
+ * A plain link could not send the token, so the value is fetched first. The digest makes
+ * the node refuse if the value is no longer the one on the page.
+ */
+async function download(lookup, { digest, collection }) {
   try {
-    const blob = await getBlob("value", { ...lookup.query, sibling });
+    const blob = await getBlob("value", { ...lookup.query, digest });
     const link = document.createElement("a");
     link.href = URL.createObjectURL(new Blob([blob], { type: "application/octet-stream" }));
-    link.download = `${printable(lookup.data.key).replace(/[^\w-]+/g, "_").slice(0, 64)}.bin`;
+    const name = printable(lookup.data.key).replace(/[^\p{L}\p{M}\p{N}_-]+/gu, "_");
+    link.download = `${[...name].slice(0, 60).join("")}.${collection ? "json" : "bin"}`;
     link.click();
     setTimeout(() => URL.revokeObjectURL(link.href), 60000);
     lookup.downloadError = null;

@@ -2,8 +2,9 @@
 // shape as well as its own colour.
 
 import { announce, h } from "./dom.js";
-import { list, percent } from "./format.js";
-import { conditionsOf, isOlder, memberNamed, toneOf } from "./model.js";
+import { duration, list, moment, percent, plural, zone } from "./format.js";
+import { conditionsOf, isOlder, memberNamed, shownSince, toneOf } from "./model.js";
+import { kvctl } from "./shell.js";
 
 const CIRCLE = "M8 1.5a6.5 6.5 0 0 1 0 13a6.5 6.5 0 0 1 0-13z";
 const ICONS = {
@@ -50,9 +51,25 @@ export function hiddenNote() {
   return note("idle", "Names need a token that may read their keyspace, or --console data.");
 }
 
-/** The node's messages put commands in backticks. */
+export function hiddenKeyspacesNote(number) {
+  if (!number) return null;
+  const [verb, pronoun] = number === 1 ? ["is", "it"] : ["are", "them"];
+  return note("idle",
+    `${plural(number, "keyspace")} ${verb} hidden: this user has no right on ${pronoun}.`);
+}
+
+/** A sentence that dates the figures of the current page; `null` if it has none. */
+export function dataAge() {
+  const since = shownSince();
+  if (since === undefined) return null;
+  const from = `${moment(since, Date.now())} ${zone(since)}`;
+  return `The data below is ${duration(Date.now() - since)} old, from ${from}. `;
+}
+
+/** The node's messages put names and commands in backticks. A command gets its endpoint here. */
 export function withCode(message) {
-  return message.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
+  const code = (text) => h("code", null, text.startsWith("kvctl ") ? kvctl(text.slice(6)) : text);
+  return message.split("`").map((part, index) => (index % 2 ? code(part) : part));
 }
 
 export function heading(title, summary, ...controls) {

@@ -1,16 +1,20 @@
 //! The console in a real browser, against real nodes. This file has what the tests share.
 
+mod acceptance;
 mod causes;
 mod chromium;
+mod details;
 mod faults;
 mod keys;
 mod login;
 mod pages;
 mod proxy;
 
+use std::process::Command;
+
 use serde_json::json;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, assert_success, binaries, finish};
 use chromium::Chromium;
 
 const FLAGS: [&str; 6] = ["--engine", "memory", "--partitions", "16", "--console", "data"];
@@ -30,6 +34,34 @@ const PAGES: [&str; 11] = [
 
 fn url(cluster: &Cluster, node: &str) -> String {
     format!("http://{}/", cluster.node(node).http)
+}
+
+/// Runs `kvctl` through n1, with the words of `line`.
+fn run(cluster: &Cluster, line: &str) -> String {
+    cluster.run("n1", &line.split(' ').collect::<Vec<_>>())
+}
+
+/// Runs the first command that the page shows in a shell, and returns its output.
+fn run_shown_command(browser: &mut Chromium) -> Vec<u8> {
+    let line = browser.text(".commands code");
+    let mut shell = Command::new("bash");
+    let program = r#"kvctl() { "$PROGRAM" "$@"; }"#;
+    shell.args(["-c", &format!("{program}; {line}")]).env("PROGRAM", binaries().join("kvctl"));
+    let output = finish(shell);
+    assert_success(&output, line);
+    output.stdout
+}
+
+/// A JavaScript expression for the element with the value of a fact, inside the selector `within`.
+fn fact(within: &str, name: &str) -> String {
+    format!(
+        "[...document.querySelectorAll('{within} .facts dt')]
+            .find(dt => dt.textContent === '{name}')?.nextSibling"
+    )
+}
+
+fn wait_for_fact(browser: &mut Chromium, name: &str, text: &str) {
+    browser.wait_until(&format!("{}.textContent === {}", fact("", name), json!(text)));
 }
 
 /// Follows a link of the navigation, and waits until the page has data.

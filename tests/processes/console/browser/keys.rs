@@ -1,11 +1,7 @@
 //! The key page, with keys and values that are HTML, shell syntax, binary or large.
 
-use std::process::Command;
-
-use super::{Chromium, FLAGS, assert_fits, url};
-use crate::harness::{
-    Cluster, REDIS, assert_success, binaries, block_on, client, finish, wait_for,
-};
+use super::{Chromium, FLAGS, assert_fits, run_shown_command, url};
+use crate::harness::{Cluster, REDIS, block_on, client, wait_for};
 
 const HTML_KEY: &str = "-<img src=x onerror=\"window.ran=1\"> it's $(echo x) `echo y` \\ é";
 const HTML_VALUE: &str = "<script>window.ran = 1</script><b>bold</b>";
@@ -15,17 +11,6 @@ fn look_up(browser: &mut Chromium, key: &str, title: &str) {
     browser.fill("#key", key);
     browser.press("Enter");
     browser.wait_for_text("h2 .key", title);
-}
-
-/// Runs the first command that the page shows in a shell, and returns its output.
-fn run_shown_command(browser: &mut Chromium) -> Vec<u8> {
-    let line = browser.text(".commands code");
-    let mut shell = Command::new("bash");
-    let program = r#"kvctl() { "$PROGRAM" "$@"; }"#;
-    shell.args(["-c", &format!("{program}; {line}")]).env("PROGRAM", binaries().join("kvctl"));
-    let output = finish(shell);
-    assert_success(&output, line);
-    output.stdout
 }
 
 fn assert_lists_one_page_on_request(browser: &mut Chromium) {

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Chromium, assert_only_requests_failed, visit};
 use crate::harness::{Cluster, Secrets, wait_for};
 
-fn log_in(browser: &mut Chromium, token: &str) {
+pub(super) fn log_in(browser: &mut Chromium, token: &str) {
     browser.fill("#token", token);
     browser.press("Enter");
 }

@@ -123,10 +123,10 @@ pub(super) fn elements(collection: &Collection) -> Option<Value> {
             items(elements, |element| json!({ "value": blob(element, MAX_ITEM_BYTES) }))
         }
         // Scores are strings, as they can be infinite.
-        Collection::SortedSet(members) => items(
-            members,
-            |(member, score)| json!({ "value": blob(member, MAX_ITEM_BYTES), "score": score_text(*score) }),
-        ),
+        Collection::SortedSet(members) => items(members, |(member, score)| {
+            let score = score_text(*score);
+            json!({ "value": blob(member, MAX_ITEM_BYTES), "score": score })
+        }),
         Collection::Stream(parts) => {
             let mut entries = Vec::new();
             for part in parts {
