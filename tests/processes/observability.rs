@@ -2,6 +2,8 @@
 
 pub(crate) mod bundle;
 pub(crate) mod causes;
+#[cfg(feature = "slow")]
+mod diagnosis;
 pub(crate) mod health;
 mod metrics;
 mod prometheus;

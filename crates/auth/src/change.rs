@@ -69,12 +69,17 @@ pub enum Change {
         /// The token's id.
         id: TokenId,
     },
-    /// Starts or stops auditing reads and writes.
+    /// Starts or stops auditing reads and writes. Stopping also ends [`Self::AuditWrites`].
     Audit {
         /// The affected keyspaces.
         keyspaces: Pattern,
         /// Whether they are audited afterwards.
         is_on: bool,
+    },
+    /// Starts auditing writes with their commands and keys.
+    AuditWrites {
+        /// The affected keyspaces.
+        keyspaces: Pattern,
     },
     /// Makes nodes require TLS of each other. There is no way back.
     RequirePeerTls,
@@ -103,7 +108,7 @@ impl Change {
             Self::SetLimits { .. } => "user.limit",
             Self::CreateToken { .. } => "token.create",
             Self::RevokeToken { .. } => "token.revoke",
-            Self::Audit { .. } => "security.audit",
+            Self::Audit { .. } | Self::AuditWrites { .. } => "security.audit",
             Self::RequirePeerTls => "security.require_peer_tls",
             Self::Require => "security.require",
             Self::Relax { .. } => "security.relax",
@@ -128,6 +133,7 @@ impl Change {
             Self::RevokeToken { id } => format!("token {id}"),
             Self::Audit { keyspaces, is_on: true } => format!("{keyspaces}: on"),
             Self::Audit { keyspaces, is_on: false } => format!("{keyspaces}: off"),
+            Self::AuditWrites { keyspaces } => format!("{keyspaces}: writes"),
             Self::RequirePeerTls | Self::Relax { restores_anonymous: false } => "tls".to_owned(),
             Self::Require | Self::Relax { .. } => "tls and tokens".to_owned(),
             Self::Import(import) => import.subject(),
@@ -216,6 +222,9 @@ impl Draft {
                 self.policy = self.policy.clone().with_audited([keyspaces.clone()]);
             }
             Change::Audit { keyspaces, is_on: false } => self.stop_auditing(keyspaces)?,
+            Change::AuditWrites { keyspaces } => {
+                self.policy = self.policy.clone().with_audited_writes([keyspaces.clone()]);
+            }
             Change::RequirePeerTls => self.policy.peers_need_tls = true,
             Change::Require if !self.policy.peers_need_tls => return Err(SecurityError::OpenPeers),
             Change::Require if !before.has_admin_token(self.now_ms) => {
@@ -234,7 +243,9 @@ impl Draft {
             Change::Import(import) => {
                 let users = import.users(before)?.into_iter();
                 self.users.extend(users.map(|user| (Arc::clone(user.name()), user)));
-                self.policy = self.policy.clone().with_audited(import.audited().iter().cloned());
+                self.policy = (self.policy.clone())
+                    .with_audited(import.audited().iter().cloned())
+                    .with_audited_writes(import.audited_writes().iter().cloned());
                 self.policy.clients_need_tls |= import.requires_tls();
             }
         }
@@ -292,7 +303,9 @@ impl Draft {
 
     fn stop_auditing(&mut self, keyspaces: &Pattern) -> Result<(), SecurityError> {
         self.policy.audited.retain(|audited| !keyspaces.covers(audited));
-        self.policy.audited.iter().find(|audited| audited.covers(keyspaces)).map_or(Ok(()), |it| {
+        self.policy.audited_writes.retain(|audited| !keyspaces.covers(audited));
+        let mut remaining = self.policy.audited.iter().chain(&self.policy.audited_writes);
+        remaining.find(|audited| audited.covers(keyspaces)).map_or(Ok(()), |it| {
             let (keyspaces, pattern) = (keyspaces.to_string(), it.to_string());
             Err(SecurityError::StillAudited { keyspaces, pattern })
         })

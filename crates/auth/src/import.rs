@@ -25,6 +25,7 @@ struct Plan {
     replaced: Vec<Arc<str>>,
     kept: Vec<Arc<str>>,
     audited: Vec<Pattern>,
+    audited_writes: Vec<Pattern>,
     restores_anonymous: bool,
     requires_tls: bool,
 }
@@ -67,6 +68,12 @@ impl Import {
         &self.plan.audited
     }
 
+    /// The keyspace patterns whose writes are not audited with their keys yet.
+    #[must_use]
+    pub fn audited_writes(&self) -> &[Pattern] {
+        &self.plan.audited_writes
+    }
+
     /// Whether [`ANONYMOUS`](crate::ANONYMOUS) gets its exported rights and limits.
     #[must_use]
     pub fn restores_anonymous(&self) -> bool {
@@ -85,6 +92,7 @@ impl Import {
         let Plan { added, replaced, audited, restores_anonymous, requires_tls, .. } = &self.plan;
         let names: Vec<&str> = added.iter().chain(replaced).map(|name| &**name).collect();
         let (added, replaced, audited) = (added.len(), replaced.len(), audited.len());
+        let audited = audited + self.plan.audited_writes.len();
         let mut counts = format!("{added} added, {replaced} replaced, {audited} audited");
         if *restores_anonymous {
             counts += ", anonymous restored";
@@ -120,6 +128,11 @@ impl Import {
         }
         let is_new = |new: &&Pattern| !current.policy().audited().iter().any(|it| it.covers(new));
         plan.audited = self.exported.policy().audited().iter().filter(is_new).cloned().collect();
+        for pattern in self.exported.policy().audited_writes() {
+            if !current.policy().audited_writes().iter().any(|known| known.covers(pattern)) {
+                plan.audited_writes.push(pattern.clone());
+            }
+        }
         plan.restores_anonymous = self.should_restore_anonymous(current);
         plan.requires_tls = self.exported.policy().clients_need_tls()
             && current.policy().peers_need_tls()

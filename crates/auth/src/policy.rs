@@ -9,6 +9,8 @@ pub struct Policy {
     pub(crate) peers_need_tls: bool,
     /// Sorted and distinct.
     pub(crate) audited: Vec<Pattern>,
+    /// Sorted and distinct.
+    pub(crate) audited_writes: Vec<Pattern>,
 }
 
 impl Policy {
@@ -30,6 +32,15 @@ impl Policy {
         self.audited.extend(keyspaces);
         self.audited.sort_unstable();
         self.audited.dedup();
+        self
+    }
+
+    /// Adds keyspaces whose writes are audited with their commands and keys.
+    #[must_use]
+    pub fn with_audited_writes(mut self, keyspaces: impl IntoIterator<Item = Pattern>) -> Self {
+        self.audited_writes.extend(keyspaces);
+        self.audited_writes.sort_unstable();
+        self.audited_writes.dedup();
         self
     }
 
@@ -55,5 +66,23 @@ impl Policy {
     #[must_use]
     pub fn audits(&self, keyspace: &str) -> bool {
         self.audited.iter().any(|pattern| pattern.matches(keyspace))
+    }
+
+    /// The keyspaces whose writes are audited with their commands and keys, sorted.
+    #[must_use]
+    pub fn audited_writes(&self) -> &[Pattern] {
+        &self.audited_writes
+    }
+
+    /// Whether the keyspace is among the [`audited_writes`](Self::audited_writes).
+    #[must_use]
+    pub fn audits_writes(&self, keyspace: &str) -> bool {
+        self.audited_writes.iter().any(|pattern| pattern.matches(keyspace))
+    }
+
+    /// Whether any keyspace is audited, in either way.
+    #[must_use]
+    pub fn audits_anything(&self) -> bool {
+        !self.audited.is_empty() || !self.audited_writes.is_empty()
     }
 }

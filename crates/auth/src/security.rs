@@ -67,7 +67,8 @@ impl Security {
         at_most(MAX_USERS, "users", state.users.len())?;
         at_most(MAX_TOKENS, "tokens in a cluster", state.tokens.len())?;
         at_most(MAX_GRANTS, "grants in a cluster", grants)?;
-        at_most(MAX_AUDITED, "audited keyspace patterns", state.policy.audited().len())?;
+        let audited = state.policy.audited().len() + state.policy.audited_writes().len();
+        at_most(MAX_AUDITED, "audited keyspace patterns", audited)?;
         if !state.users.contains_key(ANONYMOUS) {
             return Err(SecurityError::Unfit { what: "the user `anonymous` is missing" });
         }

@@ -78,6 +78,7 @@ pub use kvorum_monitor::{
     MemberState, MemberStats, NodeActivity, NodeDiagnostics, NodeDisk, NodeGauges, RequestRate,
     Respondent, SeenMember, SlowCommand, Stats, StreamGroup, Traffic,
 };
+pub use kvorum_monitor::{Latencies, LatencyCause, LatencyPoint, NodeWaits, RequestLatency, Waits};
 pub use kvorum_ring::{Placement, Token};
 pub use kvorum_tls_client::{ClientTls, Error as TlsError, IdentityFiles};
 pub use kvorum_wire::RELEASE;

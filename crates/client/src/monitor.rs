@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use kvorum_monitor::{BigKeys, Clients, Diagnostics, DiskUsage, HotKeys, Stats};
+use kvorum_monitor::{BigKeys, Clients, Diagnostics, DiskUsage, HotKeys, Latencies, Stats};
 use kvorum_wire::v1;
 use kvorum_wire::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
@@ -26,6 +26,27 @@ impl Client {
         let history_seconds = u32::try_from(history.as_secs()).unwrap_or(u32::MAX);
         let call = async |mut node: Service| node.stats(v1::StatsRequest { history_seconds }).await;
         self.monitor(call).await.map(Stats::from)
+    }
+
+    /// Returns the latency of requests, what they wait for, and the likely causes if it is high.
+    /// `history` is as for [`Client::stats`]. `keyspace` and `operation` restrict the total, the
+    /// verdict and the history. Needs the right `monitor`.
+    ///
+    /// # Errors
+    /// As [`Client::stats`].
+    pub async fn latencies(
+        &self,
+        history: Duration,
+        keyspace: Option<&str>,
+        operation: Option<&str>,
+    ) -> Result<Latencies, Error> {
+        let request = v1::LatencyRequest {
+            history_seconds: u32::try_from(history.as_secs()).unwrap_or(u32::MAX),
+            keyspace: keyspace.unwrap_or_default().to_owned(),
+            operation: operation.unwrap_or_default().to_owned(),
+        };
+        let call = async |mut node: Service| node.latency(request.clone()).await;
+        self.monitor(call).await.map(Latencies::from)
     }
 
     /// Returns the hot keys of all keyspaces. Needs the right `monitor`, and `read` on a keyspace

@@ -261,6 +261,26 @@ pub trait Session: Send {
 
     /// Publishes what [`count`](Self::count) has noted.
     fn flush_counts(&self);
+
+    /// Notes that the commands of the next [`count`](Self::count) may have waited this long in
+    /// their socket, because the thread did not run.
+    fn count_delay(&self, _delay: Duration) {}
+
+    /// Declares that the protocol calls [`sample_key`](Self::sample_key) and
+    /// [`audit_write`](Self::audit_write) itself. Otherwise the node takes the keys from the
+    /// requests, and sees only the first of a procedure.
+    fn take_over_keys(&mut self) {}
+
+    /// Counts an access towards the hot keys.
+    fn sample_key(&self, _sample: crate::KeySample<'_>) {}
+
+    /// Whether writes to a keyspace that start now need [`audit_write`](Self::audit_write).
+    fn audits_writes(&self, _keyspace: &str) -> bool {
+        false
+    }
+
+    /// Records a write that has ended, or whose client has gone.
+    fn audit_write(&self, _write: crate::KeyWrite<'_>) {}
 }
 
 /// One client's share of a combined request.
@@ -270,7 +290,7 @@ pub struct Part<'a> {
     pub keyspace: KeyspaceId,
     /// [`Right::Read`] or [`Right::Write`].
     pub right: Right,
-    /// Its first key and its size, for the statistics of hot keys.
+    /// Its first key and its size, for the statistics of partitions and hot keys.
     pub key: &'a Bytes,
     pub bytes: usize,
 }

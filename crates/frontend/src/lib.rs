@@ -42,7 +42,7 @@ pub use request::{
 };
 pub use retry::{Prospect, Retry, Transient};
 pub use slow_commands::{HeldUp, SlowCommand, SlowCommands};
-pub use usage::{Operation, Outcome};
+pub use usage::{KeyDraw, KeySample, KeyWrite, Operation, Outcome, SAMPLE_ONE_IN};
 
 /// An unpredictable number, for attempt ids and seeds. Every `RandomState` has new keys.
 pub fn random() -> u64 {

@@ -52,6 +52,8 @@ pub struct ApiRequest {
     pub bytes: Option<usize>,
     /// The number of requests that it counts as in its user's rate limit.
     pub commands: u32,
+    /// Whether its protocol [reports the keys](crate::Session::take_over_keys) of its commands.
+    pub are_keys_reported: bool,
 }
 
 impl ApiRequest {
@@ -74,6 +76,7 @@ impl ApiRequest {
             acts_as: None,
             bytes: None,
             commands: 1,
+            are_keys_reported: false,
         }
     }
 

@@ -1,8 +1,11 @@
 //! The fixed categories by which requests are counted.
 
+mod keys;
+
 use kvorum_node::FailureKind;
 
 use crate::RequestKind;
+pub use keys::{KeyDraw, KeySample, KeyWrite, SAMPLE_ONE_IN};
 
 /// What a request does, in any protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

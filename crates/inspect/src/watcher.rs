@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kvorum_client::{BigKeys, Client, Credentials, Error, Health, HotKeys, Stats};
+use kvorum_client::{BigKeys, Client, Credentials, Error, Health, HotKeys, Latencies, Stats};
 use serde::Serialize;
 
 use crate::connector::{Connector, is_known};
@@ -26,6 +26,8 @@ pub struct Snapshot {
     pub hot_keys: Option<HotKeys>,
     /// `None` if only this call failed.
     pub big_keys: Option<BigKeys>,
+    /// Without a history. `None` if only this call failed, as it does on an older node.
+    pub latency: Option<Latencies>,
 }
 
 /// Takes snapshots of a cluster for as long as any endpoint or known member responds.
@@ -105,11 +107,12 @@ impl Watcher {
 
 async fn poll_node(client: Result<Client, Error>) -> Result<Polled, Error> {
     let client = client?;
-    let (stats, health, hot_keys, big_keys, status) = tokio::join!(
+    let (stats, health, hot_keys, big_keys, latency, status) = tokio::join!(
         client.stats(Duration::ZERO),
         client.admin().health(),
         client.hot_keys(),
         client.big_keys(None),
+        client.latencies(Duration::ZERO, None, None),
         client.admin().status(),
     );
     let snapshot = Snapshot {
@@ -117,6 +120,7 @@ async fn poll_node(client: Result<Client, Error>) -> Result<Polled, Error> {
         stats: stats?,
         hot_keys: hot_keys.ok(),
         big_keys: big_keys.ok(),
+        latency: latency.ok(),
     };
     let addresses = status.ok().map(|report| {
         let mut members = report.status.members;

@@ -1,6 +1,7 @@
 //! A logged-in client's requests to the keyspace, with their rights, memory and retries.
 
 mod flush;
+mod keys;
 mod keyspace;
 mod large;
 mod stats;
@@ -14,7 +15,8 @@ use futures_util::future::join_all;
 use kvorum_frontend::memory::{Account, Cost, MEMORY_TIMEOUT, Permit, Reservation, VALUE_COPIES};
 use kvorum_frontend::pipeline_collector::stride::Stride;
 use kvorum_frontend::{
-    ApiRequest, Failure, Host, Link, Part, Principal, RequestKind, Retry, Right, Session, lock,
+    ApiRequest, Failure, Host, KeyDraw, Link, Part, Principal, RequestKind, Retry, Right, Session,
+    lock, random,
 };
 use kvorum_record::KeyspaceId;
 use prost::Message;
@@ -23,6 +25,7 @@ use crate::combiner::{Admitted, Group};
 use crate::command::{Answers, Call, Command, OVERHEAD_BYTES, Outcome, Pipeline, Status};
 use crate::stats::Counters;
 pub(crate) use flush::Scope;
+use keys::RunningKeys;
 pub(crate) use keyspace::Port;
 
 /// A larger pipeline gains little from being combined, and would hold up the others.
@@ -39,6 +42,7 @@ pub(crate) struct Client {
     account: Account,
     link: Arc<Link>,
     stride: Stride,
+    draw: KeyDraw,
     /// All of a connection runs in one task, so the lock is never contended.
     session: Mutex<Box<dyn Session>>,
 }
@@ -56,9 +60,11 @@ impl Client {
         principal: Arc<dyn Principal>,
         account: Account,
     ) -> Self {
-        let (link, session) = Link::open(&*principal, account.clone());
+        let (link, mut session) = Link::open(&*principal, account.clone());
+        session.take_over_keys();
+        let draw = KeyDraw::new(random());
         let stride = Stride::default();
-        Self { port, principal, shard, account, link, stride, session: Mutex::new(session) }
+        Self { port, principal, shard, account, link, stride, draw, session: Mutex::new(session) }
     }
 
     pub(crate) fn counters(&self) -> &Counters {
@@ -75,9 +81,11 @@ impl Client {
         lock(&self.session).refusal().cloned().map(Failure::from)
     }
 
-    /// Runs the first command, and as many more as it can.
-    pub(crate) async fn run(&self, commands: &[Command]) -> Results {
+    /// Runs the first command, and as many more as it can. They may have waited for `delay` in the
+    /// socket.
+    pub(crate) async fn run(&self, commands: &[Command], delay: Duration) -> Results {
         let since = self.host().elapsed();
+        let keys = RunningKeys::new(self, commands);
         let mut work = pin!(self.run_first(commands));
         let results = poll_fn(|cx| {
             loop {
@@ -88,7 +96,8 @@ impl Client {
             }
         })
         .await;
-        self.count(commands, &results, since);
+        keys.finish(&results);
+        self.count(commands, &results, since, delay);
         results
     }
 
@@ -248,7 +257,7 @@ impl Client {
         Ok(call.answers(response)?.swap_remove(0))
     }
 
-    fn count(&self, commands: &[Command], results: &Results, since: Duration) {
+    fn count(&self, commands: &[Command], results: &Results, since: Duration, delay: Duration) {
         use kvorum_frontend::Outcome as Counted;
         let mut counted = commands.iter().zip(&results.all).map(|(command, result)| {
             let outcome = match result {
@@ -261,6 +270,7 @@ impl Client {
             (command.operation(), outcome)
         });
         let session = lock(&self.session);
+        session.count_delay(delay);
         session.count(self.port.target.keyspace, since, &mut counted);
         session.flush_counts();
         for (command, result) in commands.iter().zip(&results.all) {

@@ -252,7 +252,7 @@ impl Connection {
         let Login::Done(client) = &self.login else { unreachable!("the client has logged in") };
         let stream = &mut self.stream;
         let results = async {
-            let mut running = pin!(client.run(commands));
+            let mut running = pin!(client.run(commands, stream.delay()));
             poll_fn(|cx| {
                 // Polling the commands could send or repeat them, although their client may have
                 // written newer values elsewhere by now.

@@ -146,6 +146,11 @@ impl Stream {
         true
     }
 
+    /// For how long the input may have waited unread, as of [`Self::check_abandoned`].
+    pub(crate) fn delay(&self) -> Duration {
+        self.guard.delay()
+    }
+
     /// Sends the replies so far, and no later ones: the client could not tell which of its commands
     /// those answer.
     pub(crate) async fn abandon(&mut self) {

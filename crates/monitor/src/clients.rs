@@ -13,7 +13,7 @@ use crate::json;
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Clients {
-    /// The number of connections, including those that are not listed.
+    /// The number of open connections, including those that are not listed.
     pub total: u64,
     /// Those that are stuck come first, and then the busiest.
     pub connections: Vec<ClientConnection>,
@@ -27,7 +27,8 @@ pub struct Clients {
     pub answered_by: String,
 }
 
-/// One connection. Its rates cover the last five to ten seconds.
+/// One connection, whose rates cover the last five to ten seconds, or several
+/// [closed](Self::closed) ones.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct ClientConnection {
@@ -61,6 +62,9 @@ pub struct ClientConnection {
     pub key: Option<Bytes>,
     /// The age of its oldest request without a reply, if that is known.
     pub waited: Option<Duration>,
+    /// If not 0, this sums up so many connections of one host and user that have closed in the last
+    /// 30 to 60 seconds. The address then has no port, and is empty for all further hosts.
+    pub closed: u64,
 }
 
 /// A Redis command, script or transaction for which all others of its database had to wait.

@@ -41,6 +41,14 @@ pub(crate) fn micros<S: Serializer>(duration: &Duration, serializer: S) -> Resul
     whole_micros(*duration).serialize(serializer)
 }
 
+#[expect(clippy::ref_option, reason = "`serialize_with` passes a reference to the field")]
+pub(crate) fn optional_micros<S: Serializer>(
+    duration: &Option<Duration>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    duration.map(whole_micros).serialize(serializer)
+}
+
 pub(crate) fn silent<S: Serializer>(
     members: &[Respondent],
     serializer: S,

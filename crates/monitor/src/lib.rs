@@ -9,6 +9,7 @@ mod duration;
 mod hot_keys;
 #[cfg(feature = "serde")]
 pub mod json;
+mod latency;
 mod member_state;
 mod members;
 #[cfg(test)]
@@ -22,6 +23,7 @@ pub use diagnostics::{Diagnostics, MemberDiagnostics, NodeDiagnostics, SeenMembe
 pub use disk::{DiskParts, DiskPoint, DiskUsage, NodeDisk};
 pub use duration::{whole_micros, whole_millis};
 pub use hot_keys::{HotKey, HotKeys};
+pub use latency::{Latencies, LatencyCause, LatencyPoint, NodeWaits, RequestLatency, Waits};
 pub use member_state::MemberState;
 pub use members::{ClusterEvent, Respondent, answer};
 pub use stats::{

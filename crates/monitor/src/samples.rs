@@ -27,7 +27,7 @@ fn event() -> v1::ClusterEvent {
 }
 
 fn traffic() -> v1::RequestTraffic {
-    let latency = |p50_us, p99_us| Some(v1::LatencyQuantiles { p50_us, p99_us });
+    let latency = |p50_us, p99_us| Some(v1::LatencyQuantiles { p50_us, p99_us, max_us: Some(12) });
     let rate = v1::RequestRate { operation: "get".into(), outcome: "ok".into(), per_second: 12.5 };
     v1::RequestTraffic {
         reads: 1.5,
@@ -98,6 +98,38 @@ pub(crate) fn stats() -> v1::StatsResponse {
     }
 }
 
+pub(crate) fn latencies() -> v1::LatencyResponse {
+    let latency = traffic().latency;
+    let waits = Some(v1::Waits {
+        queue_us: Some(1),
+        sync_us: Some(2),
+        peer_us: Some(3),
+        longest_turn_us: Some(4),
+        held_up_us: Some(5),
+        background: [("repair".into(), 6.5)].into(),
+    });
+    let cause = v1::LatencyCause { kind: "disk".into(), node: "n3".into(), message: "why".into() };
+    let request = v1::RequestLatency {
+        keyspace: "db0".into(),
+        operation: "put".into(),
+        per_second: 7.5,
+        latency,
+    };
+    let node = v1::NodeWaits { node: "n1".into(), waits: waits.clone(), slowest_peer: "n3".into() };
+    v1::LatencyResponse {
+        answered_by: "n1".into(),
+        at_ms: 1000,
+        members: vec![respondent()],
+        verdict: "slow".into(),
+        causes: vec![cause],
+        total: latency,
+        requests: vec![request],
+        nodes: vec![node],
+        step_seconds: 5,
+        history: vec![v1::LatencyPoint { age_seconds: 10, members: 2, latency, waits }],
+    }
+}
+
 pub(crate) fn hot_keys() -> v1::HotKeysResponse {
     let key = v1::HotKey {
         keyspace: "db0".into(),
@@ -151,6 +183,7 @@ pub(crate) fn connection() -> v1::ClientConnection {
         waits_for: "element".into(),
         key: Some("jobs".into()),
         waited_ms: Some(6),
+        closed: 7,
     }
 }
 

@@ -84,6 +84,12 @@ pub struct Latency {
     /// The 99th percentile.
     #[cfg_attr(feature = "serde", serde(rename = "p99_us", serialize_with = "json::micros"))]
     pub p99: Duration,
+    /// The slowest request; `None` if the responding node runs an older version.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "max_us", serialize_with = "json::optional_micros")
+    )]
+    pub max: Option<Duration>,
 }
 
 /// The rate of one operation with one outcome, named as in the metric `kvorum_requests_total`.

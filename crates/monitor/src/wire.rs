@@ -17,6 +17,7 @@ use crate::{
     MemberStats, NodeActivity, NodeDiagnostics, NodeDisk, NodeGauges, RequestRate, Respondent,
     SeenMember, SlowCommand, Stats, StreamGroup, Traffic,
 };
+use crate::{Latencies, LatencyCause, LatencyPoint, NodeWaits, RequestLatency, Waits};
 
 /// Implements `From` in both directions between a type and its message. The fields in braces are
 /// the same in both. Each further line names a field, its [`form`], and the field of the message.
@@ -87,6 +88,51 @@ convert! {
     Latency = LatencyQuantiles {}
     p50 = micros(p50_us);
     p99 = micros(p99_us);
+    max = optional_micros(max_us);
+}
+
+convert! {
+    Latencies = LatencyResponse { answered_by, at_ms, verdict }
+    members = list(members);
+    causes = list(causes);
+    total = optional(total);
+    requests = list(requests);
+    nodes = list(nodes);
+    step = seconds_u32(step_seconds);
+    history = list(history);
+}
+
+convert! {
+    LatencyCause = LatencyCause { kind, message }
+    node = optional_text(node);
+}
+
+convert! {
+    RequestLatency = RequestLatency { keyspace, operation, per_second }
+    latency = required(latency);
+}
+
+convert! {
+    NodeWaits = NodeWaits { node }
+    waits = required(waits);
+    slowest_peer = optional_text(slowest_peer);
+}
+
+convert! {
+    Waits = Waits {}
+    queue = optional_micros(queue_us);
+    sync = optional_micros(sync_us);
+    peer = optional_micros(peer_us);
+    longest_turn = optional_micros(longest_turn_us);
+    held_up = optional_micros(held_up_us);
+    background = map(background);
+}
+
+convert! {
+    LatencyPoint = LatencyPoint { members }
+    age = seconds_u32(age_seconds);
+    latency = optional(latency);
+    waits = required(waits);
 }
 
 convert! { RequestRate = RequestRate { operation, outcome, per_second } }
@@ -134,7 +180,7 @@ convert! { StreamGroup = StreamGroup { name, consumers, pending, lag } }
 convert! {
     ClientConnection = ClientConnection {
         node, port, address, user, name, keyspace, command, requests_per_second,
-        bytes_in_per_second, bytes_out_per_second, unread_bytes, waits_for, key,
+        bytes_in_per_second, bytes_out_per_second, unread_bytes, waits_for, key, closed,
     }
     age = millis(age_ms);
     waited = optional_millis(waited_ms);

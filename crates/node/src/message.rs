@@ -54,6 +54,24 @@ impl PeerMessage {
         self.0.is_request()
     }
 
+    /// Whether this asks a replica for a read or a write of its own. The time until the response
+    /// then depends on that node alone, unlike that of a forwarded request.
+    #[must_use]
+    pub fn asks_replica(&self) -> bool {
+        match &*self.0 {
+            Body::Write { .. } | Body::Read { .. } | Body::StrongKey { .. } => true,
+            Body::Batch { requests, .. } => requests.first() != Some(&(batch::Kind::Call as u8)),
+            _ => false,
+        }
+    }
+
+    /// Whether this responds to the request `op`, or to a part of the batch `op`.
+    #[must_use]
+    pub fn responds_to(&self, op: Op) -> bool {
+        let batch_of = |op: Op| op.in_batch().map_or(op, |(key, _)| key.to_batch());
+        !self.is_request() && batch_of(self.op()) == batch_of(op)
+    }
+
     /// The approximate memory held while the message is queued, in bytes. Used to bound queues.
     #[must_use]
     pub fn weight(&self) -> usize {

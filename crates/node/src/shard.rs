@@ -119,6 +119,7 @@ impl Shard {
             slots: self.parts.cx.slots(Work::Bulk),
             bulk_waiting: self.bulk.len(),
             bulk_started: self.bulk.started(),
+            started_slots: self.parts.cx.started_slots(),
         }
     }
 

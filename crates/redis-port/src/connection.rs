@@ -204,7 +204,9 @@ impl Connection {
         }
         let waited = self.waiting_since.map_or(Duration::ZERO, |since| now - since);
         let can_read = !self.input.is_closed() && self.usage().readable_bytes(true) > 0;
-        self.guard.judge(&self.socket, now, waited, can_read)
+        let verdict = self.guard.judge(&self.socket, now, waited, can_read);
+        self.dispatcher.input_delay = self.guard.delay();
+        verdict
     }
 
     /// Lets the running commands finish, answers the others that have arrived with `error`, and

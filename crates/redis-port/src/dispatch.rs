@@ -140,6 +140,8 @@ pub(crate) struct Dispatcher {
     /// was told of new owners.
     reads_anywhere: bool,
     slots_known_at: Duration,
+    /// For how long the current input may have waited in the socket.
+    pub(crate) input_delay: Duration,
 }
 
 impl Dispatcher {
@@ -172,6 +174,7 @@ impl Dispatcher {
             placement: None,
             is_blocking: false,
             hang_up: None,
+            input_delay: Duration::ZERO,
         }
     }
 
@@ -342,6 +345,7 @@ impl Dispatcher {
             id,
             job,
             self.database,
+            self.input_delay,
         );
     }
 
@@ -381,8 +385,8 @@ impl Dispatcher {
         }
     }
 
-    pub(crate) fn take_piece(&self) -> Option<Piece> {
-        self.login.as_ref()?.jobs.take_piece()
+    pub(crate) fn take_piece(&mut self) -> Option<Piece> {
+        self.login.as_mut()?.jobs.take_piece()
     }
 
     /// The replies to the commands of a batch, and the commands that have yet to run.

@@ -1,17 +1,20 @@
 //! Runs data commands against the cluster. A connection hands over [`Job`]s in an order that it has
 //! chosen; nothing here orders one job after another, or touches a socket.
 
+mod keys;
 mod running;
 
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kvorum_frontend::pipeline_collector::stride::Leg;
-use kvorum_frontend::{Outcome, lock};
+use kvorum_frontend::{KeyDraw, Outcome, lock, random};
+use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::tier::weight;
 use kvorum_redis_leader::{Database, Resolved};
@@ -25,6 +28,7 @@ use crate::keyless::pubsub;
 use crate::shared::caching::Caching;
 use crate::shared::client::{ClientState, Piece};
 use crate::{by_group, by_key, route, transaction};
+use keys::JobKeys;
 use running::Running;
 
 pub(crate) enum Job {
@@ -69,11 +73,13 @@ pub(crate) struct Jobs {
     /// The jobs in combined procedures, which need no future, with the same index.
     joined: Vec<(usize, Joined)>,
     running: Slab<Started>,
+    draw: KeyDraw,
 }
 
 struct Started {
     id: u64,
     running: Running,
+    keys: JobKeys,
     /// For a job in a group: the commands that it runs, and those that are left for the next job.
     leg: Option<Leg>,
     later: Vec<Resolved>,
@@ -81,7 +87,9 @@ struct Started {
 
 impl Jobs {
     pub(crate) fn new(client: ClientState) -> Self {
+        lock(&client.session).take_over_keys();
         Self {
+            draw: KeyDraw::new(random()),
             client: Arc::new(client),
             jobs: FuturesUnordered::new(),
             joined: Vec::new(),
@@ -89,8 +97,9 @@ impl Jobs {
         }
     }
 
-    /// Queues a job, whose result will carry `id`. `selected` is the connection's database.
-    pub(crate) fn start(&mut self, id: u64, mut job: Job, selected: u8) {
+    /// Queues a job, whose result will carry `id`. `selected` is the connection's database, and
+    /// `delay` the time for which its commands may have waited in the socket.
+    pub(crate) fn start(&mut self, id: u64, mut job: Job, selected: u8, delay: Duration) {
         let client = Arc::clone(&self.client);
         let since = client.shared.host.elapsed();
         let mut leg = None;
@@ -100,8 +109,9 @@ impl Jobs {
             later = commands.split_off(next.commands);
             leg = Some(next);
         }
-        let running = Running::of(&job, selected, since);
-        let index = self.running.insert(Started { id, running, leg, later });
+        let running = Running::of(&job, selected, since, delay);
+        let keys = JobKeys::of(&job, &self.draw, &**lock(&client.session));
+        let index = self.running.insert(Started { id, running, keys, leg, later });
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
                 (
@@ -191,8 +201,11 @@ impl Jobs {
         result: JobResult,
         unavailable: Outcome,
     ) -> (u64, JobResult) {
-        let Started { id, running, leg, later } = self.running.remove(index);
-        running.finish(&**lock(&self.client.session), &self.client, &result, unavailable);
+        let Started { id, running, keys, leg, later } = self.running.remove(index);
+        let session = lock(&self.client.session);
+        running.finish(&**session, &self.client, &result, unavailable);
+        keys.finish(&**session, &result);
+        drop(session);
         if !result.replies().is_empty() {
             self.client.account.on_replies(weight(result.replies()));
         }
@@ -215,8 +228,13 @@ impl Jobs {
         lock(&self.client.caching)
     }
 
-    pub(crate) fn take_piece(&self) -> Option<Piece> {
-        self.client.take_piece()
+    /// A piece of the reply of the only job that is running.
+    pub(crate) fn take_piece(&mut self) -> Option<Piece> {
+        let piece = self.client.take_piece()?;
+        if let Some((_, started)) = self.running.iter_mut().next() {
+            started.keys.streamed_bytes += piece.elements.iter().map(reply_bytes).sum::<usize>();
+        }
+        Some(piece)
     }
 
     /// Why the connection must end, once its credentials are no longer accepted.
@@ -247,8 +265,10 @@ impl Jobs {
 
 impl Drop for Jobs {
     fn drop(&mut self) {
-        for (_, Started { running, .. }) in &self.running {
-            running.abandon(&**lock(&self.client.session), self.client.shared.host.elapsed());
+        for (_, Started { running, keys, .. }) in &self.running {
+            let session = lock(&self.client.session);
+            running.abandon(&**session, self.client.shared.host.elapsed());
+            keys.abandon(&**session);
         }
     }
 }

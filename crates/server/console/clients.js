@@ -10,7 +10,7 @@ import {
 
 const SENDER_COLUMNS = [
   { title: "Client", class: "name", cell: ({ name }) => label(name && { text: name }) },
-  { title: "Address", cell: ({ address }) => address || UNKNOWN },
+  { title: "Address", cell: addressOf },
   { title: "User", cell: ({ user }) => user || UNKNOWN },
   { title: "Node", cell: ({ node }) => node || UNKNOWN },
 ];
@@ -39,7 +39,7 @@ export const clients = { path: "clients", title: "Clients", source: "clients", v
 
 function view() {
   const { connections, slow_commands: slow, total, silent } = state.clients;
-  const order = total > connections.length
+  const order = total > connections.filter(({ closed }) => !closed).length
     ? `the ${connections.length} that are stuck or busiest` : "stuck and busy ones first";
   return [
     heading("Clients", `${plural(total, "connection")} to all nodes`),
@@ -54,6 +54,12 @@ function view() {
       : empty("No connections", "No client is connected.")),
     commandCard([["The same lists in a terminal", kvctl("clients")]]),
   ];
+}
+
+/** A row with closed connections sums up those of one host and user in the last minute. */
+function addressOf({ address, closed }) {
+  if (!closed) return address || UNKNOWN;
+  return [address || "other hosts", h("span.muted", null, ` (${closed} closed)`)];
 }
 
 /** One row for each command and connection: its longest run, with the time of its last. */

@@ -28,7 +28,7 @@ function view() {
   const identity = (it) => `${it.keyspace} ${it.access} ${it.key_encoding} ${it.key}`;
   return [
     heading("Hot keys",
-      `Estimated from sampled requests${windowMs ? `, over ${duration(windowMs)}` : ""}`),
+      `Estimated from a sample of all keys in requests${windowMs ? `, over ${duration(windowMs)}` : ""}`),
     missingNote(silent),
     keys.some((it) => it.key === null) &&
       note("idle", "Key names need a token that may read the keyspace, or --console data."),

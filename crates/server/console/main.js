@@ -13,6 +13,7 @@ import { frame } from "./frame.js";
 import { hotKeys } from "./hotkeys.js";
 import { key } from "./key.js";
 import { keyspaces } from "./keyspaces.js";
+import { latency } from "./latency.js";
 import { loginForm } from "./login.js";
 import { onUpdate, shownSince, state, update } from "./model.js";
 import { nodes } from "./nodes.js";
@@ -23,7 +24,8 @@ import { ranges } from "./ranges.js";
 import { dataAge, empty, note, withCode } from "./widgets.js";
 
 const PAGES = [
-  overview, nodes, partitions, keyspaces, ranges, hotKeys, bigKeys, clients, disk, events, key,
+  overview, nodes, partitions, keyspaces, ranges, latency, hotKeys, bigKeys, clients, disk, events,
+  key,
 ];
 
 /** Figures from an earlier visit of a page are dated until new ones arrive. */

@@ -19,6 +19,7 @@ const noData = () => ({
   cluster: null,
   history: null,
   partitions: null,
+  latency: null,
   hotkeys: null,
   bigkeys: null,
   clients: null,

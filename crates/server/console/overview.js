@@ -6,6 +6,7 @@ import { eventList, latestEvents } from "./events.js";
 import {
   UNKNOWN, bytes, compact, count, duration, micros, percent, plural, rate, zone,
 } from "./format.js";
+import { LATENCY_SERIES } from "./latency.js";
 import {
   byName, isMember, memberNamed, state, statsOf, throughput, toneOf, update,
 } from "./model.js";
@@ -179,11 +180,8 @@ function charts(traffic) {
     {
       title: "Latency",
       current: micros(traffic?.latency?.p99_us),
-      unit: "p99",
-      series: [
-        { field: "p99_us", name: "p99", class: "first" },
-        { field: "p50_us", name: "p50", class: "second" },
-      ],
+      unit: ["p99 · ", h("a", { href: "#/latency" }, "Why?")],
+      series: LATENCY_SERIES,
       format: micros,
       formatAxis: micros,
       least: 400,

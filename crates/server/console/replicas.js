@@ -68,7 +68,8 @@ function versions(replica) {
   const size = (version) => bytes(replica.paged_bytes ?? version.bytes);
   return replica.versions.map((it) => h("div", null,
     it.tombstone ? "tombstone" : `${it.expired ? "expired value" : "value"} of ${size(it)}`,
-    h("span.muted", null, ` · ${dateTime(it.at_ms)}`, it.node && ` by ${it.node}`)));
+    h("span.muted", null, it.timestamp_is_bound ? " · no later than " : " · ", dateTime(it.at_ms),
+      it.node && ` by ${it.node}`)));
 }
 
 function hints(replica) {

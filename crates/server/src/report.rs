@@ -9,6 +9,7 @@ mod disk;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod hot_keys;
+mod latency;
 mod node;
 mod past;
 mod safety;
@@ -22,6 +23,9 @@ pub(crate) use cluster::*;
 pub(crate) use contacts::ContactsReport;
 pub(crate) use disk::*;
 pub(crate) use hot_keys::hot_keys;
+pub(crate) use latency::{
+    Holdup, LatencyReport, LatencySample, Selection, Series, merge_latencies,
+};
 pub(crate) use node::*;
 pub(crate) use past::PastHistories;
 pub(crate) use safety::{Safety, failing_requests};

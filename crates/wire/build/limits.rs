@@ -58,6 +58,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("Catalog.default_caches", 1 << 12),
     ("SecurityState.users", 1 << 12),
     ("SecurityState.audited_keyspaces", 1 << 12),
+    ("SecurityState.audited_writes", 1 << 12),
     ("UserState.grants", 1 << 14),
     ("UserState.tokens", 1 << 14),
     ("Layout.exclusions", 1 << 12),

@@ -6,6 +6,7 @@ mod chromium;
 mod details;
 mod faults;
 mod keys;
+mod latency;
 mod login;
 mod pages;
 mod proxy;
@@ -18,11 +19,12 @@ use crate::harness::{Cluster, assert_success, binaries, finish};
 use chromium::Chromium;
 
 const FLAGS: [&str; 6] = ["--engine", "memory", "--partitions", "16", "--console", "data"];
-const PAGES: [&str; 11] = [
+const PAGES: [&str; 12] = [
     "",
     "nodes",
     "partitions",
     "keyspaces",
+    "latency",
     "hotkeys",
     "bigkeys",
     "ranges",

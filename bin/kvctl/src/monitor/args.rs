@@ -80,7 +80,8 @@ pub(crate) struct BigkeysArgs {
 
 Connections that are stuck come first, and then the busiest. Rates cover the
 last five to ten seconds. UNREAD is the replies that the node holds for a
-client, beyond the buffers of its socket.
+client, beyond the buffers of its socket. The connections that a host and user
+have closed in the last 30 to 60 seconds share one row.
 
 The second table sums up the last 128 Redis commands that ran for 10 ms or more,
 while all others of their database waited. SLOWLOG GET has their arguments. The

@@ -180,15 +180,16 @@ confirmation, or needs --yes without a terminal.")]
     /// Record the reads and writes of a keyspace in the audit log, or stop that
     #[command(after_help = "Examples:
   kvctl security audit payments on
+  kvctl security audit db0 writes
   kvctl security audit 'app-*' off
 
-Every node needs --audit-log, and a node without one refuses `on`.
+Every node needs --audit-log, and a node without one refuses `on` and `writes`.
 Administration and refusals are always recorded. Values never are.")]
     Audit {
         /// A keyspace, or a prefix followed by *
         #[arg(value_name = "KEYSPACE")]
         keyspaces: String,
-        /// Whether to record
+        /// What to record
         #[arg(value_enum, ignore_case = true, default_value_t = Switch::On)]
         switch: Switch,
     },
@@ -196,7 +197,11 @@ Administration and refusals are always recorded. Values never are.")]
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Switch {
+    /// Reads and writes, without their keys
     On,
+    /// Each write, with its command and key
+    Writes,
+    /// Neither
     Off,
 }
 

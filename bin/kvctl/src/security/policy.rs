@@ -32,7 +32,11 @@ pub(crate) async fn run(target: &Target, command: SecurityCommand) -> Result<(),
         }
         SecurityCommand::Audit { keyspaces, switch } => {
             let action = format!("change the auditing of {}", quoted(keyspaces.as_bytes()));
-            let change = client.set_audit(&keyspaces, switch == Switch::On).await;
+            let change = match switch {
+                Switch::On => client.set_audit(&keyspaces, true).await,
+                Switch::Writes => client.audit_writes(&keyspaces).await,
+                Switch::Off => client.set_audit(&keyspaces, false).await,
+            };
             let change = change.map_err(|error| Failure::of(&action, &error))?;
             let summary = format!("audited keyspaces: {}", audited(&change.policy));
             print_change(target, &change, &summary)

@@ -150,6 +150,18 @@ fn auditing_cannot_be_stopped_for_a_part_of_a_pattern() {
 }
 
 #[test]
+fn writes_are_audited_apart_from_reads_and_stop_with_them() {
+    let writes = Change::AuditWrites { keyspaces: "app-*".parse().unwrap() };
+    let off = |text: &str| Change::Audit { keyspaces: text.parse().unwrap(), is_on: false };
+    let state = after([writes]);
+    assert!(state.policy().audits_writes("app-1") && !state.policy().audits("app-1"));
+    assert!(!state.policy().audits_writes("logs") && !state.is_open());
+    let error = try_apply(&state, &off("app-1"));
+    assert!(matches!(error, Err(SecurityError::StillAudited { .. })), "{error:?}");
+    assert!(try_apply(&state, &off("app-*")).unwrap().is_open());
+}
+
+#[test]
 fn every_list_is_bounded_and_expired_tokens_make_room() {
     let refused_at = |change: &dyn Fn(usize) -> Change| {
         let mut state = after([create("shop", Rights::default(), None)]);

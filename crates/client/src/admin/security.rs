@@ -144,7 +144,7 @@ impl Client {
     }
 
     /// Starts or stops recording reads and writes in the audit log. `keyspaces` is a name, or a
-    /// prefix followed by `*`.
+    /// prefix followed by `*`. Stopping also ends [`Self::audit_writes`].
     ///
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
@@ -152,6 +152,19 @@ impl Client {
         let call = async |mut node: Service, timeout_ms| {
             let keyspaces = keyspaces.into();
             node.set_audit(v1::SetAuditRequest { keyspaces, enabled, timeout_ms }).await
+        };
+        self.change_security(call).await.map(SecurityChange::from_wire)
+    }
+
+    /// Starts recording each write in the audit log, with its command and key. `keyspaces` is as
+    /// for [`Self::set_audit`].
+    ///
+    /// # Errors
+    /// As [`Self::set_audit`], and while the cluster has not finished its upgrade.
+    pub async fn audit_writes(&self, keyspaces: &str) -> Result<SecurityChange, Error> {
+        let call = async |mut node: Service, timeout_ms| {
+            let keyspaces = keyspaces.into();
+            node.audit_writes(v1::AuditWritesRequest { keyspaces, timeout_ms }).await
         };
         self.change_security(call).await.map(SecurityChange::from_wire)
     }

@@ -38,6 +38,10 @@ pub struct Why {
     pub lengths: BTreeMap<String, u64>,
     /// The size of the value on each replica whose record holds only the root of its pages.
     pub paged_bytes: BTreeMap<String, u64>,
+    /// For each replica with a journal's tombstone, how the key has gone: `deleted`, `expired`,
+    /// `evicted`, or `unknown` if the journal no longer has that change. The tombstone's timestamp
+    /// is then only the latest time at which it can have happened.
+    pub removals: BTreeMap<String, String>,
 }
 
 /// The state of a key on one replica.
@@ -156,6 +160,12 @@ impl From<v1::WhyResponse> for Why {
         };
         let lengths = by_replica(|replica| replica.length);
         let paged_bytes = by_replica(|replica| replica.paged_bytes);
+        let removal = |replica: &v1::WhyReplica| {
+            let version = replica.versions.first()?;
+            let removal = if version.timestamp_is_bound { "unknown" } else { &version.removal };
+            Some((replica.name.clone(), known(removal.to_owned())?))
+        };
+        let removals = why.replicas.iter().filter_map(removal).collect();
         Why {
             place: why.place.map(Place::from),
             mode: why.mode,
@@ -168,6 +178,7 @@ impl From<v1::WhyResponse> for Why {
             value_types,
             lengths,
             paged_bytes,
+            removals,
         }
     }
 }

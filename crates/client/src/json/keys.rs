@@ -197,6 +197,7 @@ shape!(Why, |it| {
     unasked: it.unasked,
     agreements: it.agreements,
     purge_waits_for: it.purge_waits_for,
+    removals: it.removals,
 });
 
 shape!(Trace, |it| {

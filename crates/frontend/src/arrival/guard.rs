@@ -38,11 +38,12 @@ pub struct StallGuard {
     /// Whether the end of the input arrived without delay; `None` until it arrives.
     has_ended_in_time: Option<bool>,
     waiting_since: Option<Instant>,
+    delay: Duration,
 }
 
 impl StallGuard {
     pub fn new(backlog: Backlog) -> Self {
-        Self { backlog, has_ended_in_time: None, waiting_since: None }
+        Self { backlog, has_ended_in_time: None, waiting_since: None, delay: Duration::ZERO }
     }
 
     /// Call this in every poll, even if nothing was read.
@@ -57,6 +58,11 @@ impl StallGuard {
     /// The start of the stall during which the current input may have arrived.
     pub fn delayed_since(&self) -> Option<Instant> {
         self.backlog.delayed_since()
+    }
+
+    /// For how long the input may have waited unread, as of the last verdict.
+    pub fn delay(&self) -> Duration {
+        self.delay
     }
 
     /// Whether the last verdict was to wait.
@@ -74,6 +80,7 @@ impl StallGuard {
     ) -> Verdict {
         let waiting_since = self.waiting_since.take().unwrap_or(now);
         let stall = self.backlog.delayed_since().map(|since| now.saturating_duration_since(since));
+        self.delay = stall.unwrap_or_default();
         let was_paused = stall.is_some_and(|stall| stall >= LONG_DELAY);
         let is_delayed = was_paused
             || waited >= LONG_DELAY

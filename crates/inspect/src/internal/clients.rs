@@ -27,7 +27,7 @@ pub fn text(clients: &Clients, unix_ms: u64) -> String {
         let cells = [
             escaped(&connection.node),
             escaped(&connection.port),
-            escaped(&connection.address),
+            address(connection),
             name(Some(&connection.user)),
             name(connection.name.as_ref()),
             rate(connection.requests_per_second),
@@ -46,11 +46,19 @@ pub fn notes(clients: &Clients) -> Vec<String> {
     let has_hidden_names = clients.connections.iter().any(|connection| connection.name.is_none())
         || clients.slow_commands.iter().any(|slow| slow.name.is_none());
     let mut notes = gaps(&clients.members, has_hidden_names);
-    let shown = clients.connections.len();
+    let shown = clients.connections.iter().filter(|connection| connection.closed == 0).count();
     if clients.total > shown as u64 {
         notes.push(format!("note: showing {shown} of {} connections; see --limit", clients.total));
     }
     notes
+}
+
+fn address(connection: &ClientConnection) -> String {
+    match (connection.closed, connection.address.as_str()) {
+        (0, address) => escaped(address),
+        (closed, "") => format!("other hosts ({closed} closed)"),
+        (closed, host) => format!("{} ({closed} closed)", escaped(host)),
+    }
 }
 
 fn wait(connection: &ClientConnection) -> String {

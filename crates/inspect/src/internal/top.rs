@@ -2,6 +2,7 @@
 //! and `top/screen.rs` owns the terminal.
 
 mod frame;
+mod latency;
 mod notice;
 mod screen;
 mod tables;

@@ -2,8 +2,8 @@
 
 use super::{silent_names, text};
 use crate::{
-    BigKey, ClientConnection, HotKey, MemberStats, SlowCommand, Stats, StreamGroup, shape,
-    whole_micros, whole_millis,
+    BigKey, ClientConnection, HotKey, Latencies, LatencyPoint, MemberStats, SlowCommand, Stats,
+    StreamGroup, Waits, shape, whole_micros, whole_millis,
 };
 
 shape!(Stats, |it| {
@@ -30,6 +30,35 @@ shape!(MemberStats, |it| {
     traffic: it.traffic,
     activity: it.activity,
     gauges: it.gauges,
+});
+
+shape!(Latencies, |latencies| {
+    seen_by: latencies.answered_by,
+    at: latencies.at_ms,
+    silent: silent_names(&latencies.members),
+    verdict: latencies.verdict,
+    causes: latencies.causes,
+    total: latencies.total,
+    requests: latencies.requests,
+    nodes: latencies.nodes,
+    step_ms: whole_millis(latencies.step),
+    history: latencies.history,
+});
+
+shape!(Waits, |waits| {
+    queue_us: waits.queue.map(whole_micros),
+    sync_us: waits.sync.map(whole_micros),
+    peer_us: waits.peer.map(whole_micros),
+    longest_turn_us: waits.longest_turn.map(whole_micros),
+    held_up_us: waits.held_up.map(whole_micros),
+    background_slots_per_second: waits.background,
+});
+
+shape!(LatencyPoint, |point| {
+    age_ms: whole_millis(point.age),
+    nodes: point.members,
+    latency: point.latency,
+    waits: point.waits,
 });
 
 shape!(HotKey, |it| {
@@ -83,6 +112,7 @@ shape!(ClientConnection, |connection| {
     key: connection.key.as_ref().map(|key| text(key).0),
     key_encoding: connection.key.as_ref().map(|key| text(key).1.unwrap_or("utf8")),
     waited_ms: connection.waited.map(whole_millis),
+    closed: connection.closed,
 });
 
 shape!(SlowCommand, |slow| {

@@ -9,7 +9,7 @@ fn statistics_name_their_units_and_the_silent_members() {
     assert_eq!(json!([stats["seen_by"], stats["silent"]]), json!(["n1", ["n2"]]));
     assert_eq!(json!([stats["at"], stats["step_ms"]]), json!([1000, 5000]));
     assert_eq!(stats["total"]["reads_per_second"], 1.5);
-    assert_eq!(stats["total"]["latency"], json!({"p50_us": 6, "p99_us": 7}));
+    assert_eq!(stats["total"]["latency"], json!({"p50_us": 6, "p99_us": 7, "max_us": 12}));
     let node = &stats["nodes"][0];
     assert_eq!(json!([node["id"], node["answer"]]), json!(["02", "no_answer"]));
     assert_eq!(node["gauges"]["uptime_ms"], 1000);

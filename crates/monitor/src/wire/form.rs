@@ -114,3 +114,15 @@ pub(super) mod micros {
         Duration::from_micros(micros)
     }
 }
+
+pub(super) mod optional_micros {
+    use std::time::Duration;
+
+    pub(crate) fn encode(duration: Option<Duration>) -> Option<u64> {
+        duration.map(crate::whole_micros)
+    }
+
+    pub(crate) fn decode(micros: Option<u64>) -> Option<Duration> {
+        micros.map(Duration::from_micros)
+    }
+}

@@ -10,6 +10,7 @@ fn assert_round_trip<T: From<M>, M: From<T> + Clone + Debug + PartialEq>(message
 #[test]
 fn every_field_survives_a_round_trip() {
     assert_round_trip::<Stats, _>(samples::stats());
+    assert_round_trip::<Latencies, _>(samples::latencies());
     assert_round_trip::<HotKeys, _>(samples::hot_keys());
     assert_round_trip::<DiskUsage, _>(samples::disk());
     assert_round_trip::<Diagnostics, _>(samples::diagnostics());

@@ -119,6 +119,11 @@ impl Transaction {
         self.conditions.iter().map(|check| &check.key).chain(self.steps().map(|step| &step.key))
     }
 
+    /// The keys of its conditions.
+    pub fn condition_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.conditions.iter().map(|check| &check.key)
+    }
+
     pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
         self.then.iter().chain(&self.otherwise)
     }
@@ -167,6 +172,31 @@ impl Step {
         Self { key, write: Some(Write::Increment(amount)), ttl_ms }
     }
 
+    /// The key that it reads or writes.
+    #[must_use]
+    pub fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// `put`, `delete` or `increment`; `None` if it only reads.
+    #[must_use]
+    pub fn write_name(&self) -> Option<&'static str> {
+        Some(match self.write.as_ref()? {
+            Write::Put(_) => "put",
+            Write::Delete(()) => "delete",
+            Write::Increment(_) => "increment",
+        })
+    }
+
+    /// The size of the key and the value that it carries.
+    #[must_use]
+    pub fn entry_bytes(&self) -> usize {
+        match &self.write {
+            Some(Write::Put(value)) => self.key.len() + value.len(),
+            _ => self.key.len(),
+        }
+    }
+
     pub(crate) fn update(&self) -> Option<Update> {
         let condition = Condition::Always;
         let expiry = Expiry::Ttl(self.ttl_ms);
@@ -187,6 +217,18 @@ impl ClientOperation {
             return Self::update(key, Update::Transaction(Arc::new(transaction)), attempt);
         }
         Self::Command(KeyCommand::new(key, Command::Inspect(Arc::new(transaction)), None))
+    }
+
+    /// The transaction that the operation runs, if any.
+    #[must_use]
+    pub fn as_transaction(&self) -> Option<&Arc<Transaction>> {
+        let Self::Command(command) = self else { return None };
+        match (&command.command, command.update()) {
+            (Command::Inspect(transaction), _) | (_, Some(Update::Transaction(transaction))) => {
+                Some(transaction)
+            }
+            _ => None,
+        }
     }
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct Running {
     /// Its time is no measure of latency.
     may_block: bool,
     since: Duration,
+    /// For how long its commands may have waited in the socket before that.
+    delay: Duration,
 }
 
 struct CountedCommand {
@@ -34,7 +36,7 @@ struct CountedCommand {
 
 impl Running {
     /// `selected` is the connection's database.
-    pub(crate) fn of(job: &Job, selected: u8, now: Duration) -> Self {
+    pub(crate) fn of(job: &Job, selected: u8, now: Duration, delay: Duration) -> Self {
         let new = |database, first: &Resolved, others| Self {
             database,
             first: CountedCommand::of(first),
@@ -42,6 +44,7 @@ impl Running {
             is_transaction: matches!(job, Job::Exec { .. }),
             may_block: false,
             since: now,
+            delay,
         };
         match job {
             Job::Key { db, commands, .. }
@@ -129,6 +132,7 @@ impl Running {
         outcomes: impl IntoIterator<Item = Outcome>,
     ) {
         let keyspace = Database::new(self.database).keyspace();
+        session.count_delay(self.delay);
         session.count(keyspace, self.since(now), &mut self.operations().zip(outcomes));
     }
 }

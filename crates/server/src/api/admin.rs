@@ -33,6 +33,7 @@ use kvorum_node::{FailureKind, RequestError};
 use kvorum_ring::{PartitionId, Placement};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
+pub(crate) use self::inspect::Removal;
 use super::{Action, Gate, Principal};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;

@@ -22,7 +22,7 @@ use crate::host::clock::Clock;
 pub(crate) use drops::DropCause;
 use drops::Drops;
 use file::LogFile;
-pub(super) use line::{Entry, Text};
+pub(super) use line::{Entry, Text, Write};
 use writer::{Message, Writer};
 
 /// Anyone who reaches a port can cause refusals, so their rate is limited: otherwise a flood would

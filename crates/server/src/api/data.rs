@@ -7,13 +7,15 @@
 
 mod revocation;
 
+use std::cell::Cell;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use kvorum_cluster::{Now, View};
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{
-    ApiRequest, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right,
+    ApiRequest, KeySample, KeyWrite, Operation, Outcome, Part, Refusal, ReplySink, RequestKind,
+    Right,
 };
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError};
@@ -36,17 +38,18 @@ pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connec
 /// How a request appears in the request metrics.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Counted {
-    /// Under its kind and this keyspace; `None` if it names none that exists.
-    In(Option<KeyspaceId>),
+    /// Under its kind and `keyspace`, which is `None` if it names none that exists. Its latency
+    /// counts from `arrived`, so that it includes a stall of this thread.
+    In { keyspace: Option<KeyspaceId>, arrived: Instant },
     /// It is an operator's inspection, or a part of a command that its front end counts.
     No,
 }
 
 impl Counted {
-    pub(crate) fn in_keyspace(name: &str) -> Self {
+    pub(crate) fn in_keyspace(name: &str, arrived: Instant) -> Self {
         shard_loop::with(|shard| {
             shard.adopt_posted_view();
-            Self::In(shard.keyspace_id(name))
+            Self::In { keyspace: shard.keyspace_id(name), arrived }
         })
     }
 }
@@ -56,6 +59,10 @@ pub(crate) struct Session {
     id: SessionId,
     principal: Principal,
     refusal: Arc<OnceLock<Refusal>>,
+    /// See [`kvorum_frontend::Session::take_over_keys`].
+    pub(crate) are_keys_reported: bool,
+    /// See [`kvorum_frontend::Session::count_delay`].
+    pub(crate) delay: Cell<Duration>,
 }
 
 impl Session {
@@ -63,7 +70,8 @@ impl Session {
         let sink = Destination::Stream(sink, port);
         let id = shard_loop::with(|shard| shard.sessions.open(sink, client(&principal)));
         let refusal = revocation::watch(id, principal.clone());
-        let session = Self { id, principal, refusal };
+        let session =
+            Self { id, principal, refusal, are_keys_reported: false, delay: Cell::default() };
         if session.refusal().is_some() {
             shard_loop::with(|shard| shard.sessions.wake_one(id));
         }
@@ -86,9 +94,24 @@ impl Session {
         let now = refresh(&mut self.principal);
         let is_admitted = self.principal.admit_part(part, now);
         if is_admitted {
-            shard_loop::with(|shard| shard.sample_part(part, now.elapsed));
+            shard_loop::with(|shard| shard.sample_part(part, self.are_keys_reported, now.elapsed));
         }
         is_admitted
+    }
+
+    /// Whether this node records the writes to a keyspace with their keys.
+    pub(crate) fn audits_writes(&self, keyspace: &str) -> bool {
+        self.principal.gate().observer.audit_log().is_some()
+            && with_view(|view| view.catalog.security().policy().audits_writes(keyspace))
+    }
+
+    pub(crate) fn audit_write(&self, write: KeyWrite<'_>) {
+        // A refusal has a line of its own, whose rate is limited. Otherwise a client without rights
+        // could crowd out the lines of real writes.
+        let action = Action::new("update", Right::Write).on_keyspace(write.keyspace);
+        if write.outcome != Outcome::Rejected || self.principal.may(action) {
+            self.principal.gate().observer.wrote(self.principal.caller(), write);
+        }
     }
 
     /// Fails reserved requests that will not be submitted, because the client has gone.
@@ -111,7 +134,8 @@ impl Session {
         since: Duration,
         commands: impl Iterator<Item = (Operation, Outcome)>,
     ) {
-        shard_loop::with(|shard| shard.count(self.id, (keyspace, since), commands));
+        let delay = self.delay.take();
+        shard_loop::with(|shard| shard.count(self.id, (keyspace, since), delay, commands));
     }
 
     /// Releases replies of this total weight, which have been sent to the client.
@@ -184,7 +208,11 @@ impl<'a> Turn<'a> {
     ) -> Option<Ticket> {
         let at = self.now.elapsed;
         let counted = match counted {
-            Counted::In(keyspace) => Some(Started { operation: kind.into(), keyspace, at }),
+            Counted::In { keyspace, arrived } => Some(Started {
+                operation: kind.into(),
+                keyspace,
+                at: self.shard.arrival(self.time_of(arrived), at),
+            }),
             Counted::No => None,
         };
         self.shard.reserve(self.session, id, kind, bytes, counted, at)
@@ -196,8 +224,8 @@ impl<'a> Turn<'a> {
     }
 
     /// Like [`Counted::in_keyspace`], within a turn.
-    pub(crate) fn counted_in(&self, keyspace: &str) -> Counted {
-        Counted::In(self.shard.keyspace_id(keyspace))
+    pub(crate) fn counted_in(&self, keyspace: &str, arrived: Instant) -> Counted {
+        Counted::In { keyspace: self.shard.keyspace_id(keyspace), arrived }
     }
 
     /// The bytes to reserve for the reply to a compare-and-set, which can carry the current value
@@ -213,7 +241,13 @@ impl<'a> Turn<'a> {
     }
 
     /// Authorises a request and routes it to the shard that owns its key.
-    pub(crate) fn submit(&mut self, ticket: Ticket, mut request: ApiRequest, deadline: Duration) {
+    pub(crate) fn submit(
+        &mut self,
+        mut ticket: Ticket,
+        mut request: ApiRequest,
+        deadline: Duration,
+    ) {
+        ticket.are_keys_reported = request.are_keys_reported;
         match self.principal.admit(&request, self.now) {
             Ok(None) => {}
             Ok(Some(observer)) => self.shard.observe(&ticket, observer),
@@ -334,6 +368,11 @@ pub(crate) fn count_unstarted<'a>(
 /// Publishes what [`Session::count`] has noted.
 pub(crate) fn flush_counts() {
     shard_loop::with(ShardLoop::flush_counts);
+}
+
+/// Counts a key that a protocol has sampled.
+pub(crate) fn count_key(sample: KeySample<'_>) {
+    shard_loop::with(|shard| shard.count_key(sample));
 }
 
 /// The meter for this thread's connections to a port.

@@ -5,6 +5,7 @@ mod allowances;
 mod exposure;
 mod meter;
 mod open_clients;
+mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -117,7 +118,7 @@ impl Observer {
         let mut warnings = Vec::from_iter(self.exposure(security));
         match &self.audit {
             Some(log) => warnings.extend(log.warnings(&self.node)),
-            None if security.policy().audited().is_empty() => {}
+            None if !security.policy().audits_anything() => {}
             None => warnings.push(format!(
                 "{} does not record requests to audited keyspaces, because it has no audit log; \
                  restart it with --audit-log FILE",
@@ -201,5 +202,6 @@ fn entry(caller: &Caller, action: Action<'_>, outcome: &'static str) -> Entry {
         keyspace: action.keyspace.map(Text::new),
         target: action.target.map(Text::new),
         outcome,
+        write: None,
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod feed;
 mod loans;
 mod moves;
 pub(crate) mod positions;
+pub(crate) mod removal;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

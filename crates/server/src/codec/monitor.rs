@@ -2,6 +2,7 @@
 //! responses of the `Monitor` service are converted by `kvorum-monitor`.
 
 pub(crate) mod causes;
+mod latency;
 pub(crate) mod peer;
 
 fn each<T, U>(items: Vec<T>, convert: impl FnMut(T) -> U) -> Vec<U> {

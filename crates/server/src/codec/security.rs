@@ -20,6 +20,7 @@ pub(super) fn security_state(security: &Security) -> v1::SecurityState {
         clients_need_tls: policy.clients_need_tls(),
         peers_need_tls: policy.peers_need_tls(),
         audited_keyspaces: policy.audited().iter().map(ToString::to_string).collect(),
+        audited_writes: policy.audited_writes().iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -28,10 +29,12 @@ pub(crate) fn security_from_wire(
 ) -> Result<Security, SecurityError> {
     let Some(state) = state else { return Ok(Security::default()) };
     let audited = state.audited_keyspaces.iter().map(|pattern| pattern.parse());
+    let audited_writes = state.audited_writes.iter().map(|pattern| pattern.parse());
     let policy = Policy::default()
         .with_client_tls(state.clients_need_tls)
         .with_peer_tls(state.peers_need_tls)
-        .with_audited(audited.collect::<Result<Vec<_>, _>>()?);
+        .with_audited(audited.collect::<Result<Vec<_>, _>>()?)
+        .with_audited_writes(audited_writes.collect::<Result<Vec<_>, _>>()?);
     let users = state.users.into_iter().map(|user| user_from_wire(user).map(Arc::new));
     Security::from_parts(users.collect::<Result<Vec<_>, _>>()?, policy)
 }

@@ -1,5 +1,7 @@
 //! Lists the connections of a port, and counts the bytes that they carry inside TLS.
 
+mod closed;
+
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,11 +15,15 @@ use kvorum_frontend::socket::{ByteStream, Socket};
 use slab::Slab;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use closed::Closed;
+pub(crate) use closed::{ClosedTraffic, Sender};
+
 /// One per port and thread. The alignment keeps threads off each other's cache lines.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Meter {
     open: Mutex<Slab<Listed>>,
+    closed: Mutex<Closed>,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
 }
@@ -86,6 +92,33 @@ impl Meter {
         lock(&self.open).iter().map(|(_, listed)| listed.traffic(now)).collect()
     }
 
+    /// The connections with requests that have closed in the last 30 to 60 seconds.
+    pub(crate) fn closed_traffic(&self) -> Vec<(Sender, ClosedTraffic)> {
+        lock(&self.closed).recent(Instant::now())
+    }
+
+    fn close(&self, index: usize) {
+        let listed = lock(&self.open).remove(index);
+        let now = Instant::now();
+        let (start, end) = (listed.marks[0], listed.mark(now));
+        // Probes and operators' commands make no requests, and would fill the list.
+        if end.requests == start.requests {
+            return;
+        }
+        let sender = Sender {
+            host: listed.remote.address().map(|address| address.ip().to_canonical()),
+            user: listed.remote.labels().user.clone(),
+        };
+        let traffic = ClosedTraffic {
+            since: listed.opened + start.age,
+            connections: 1,
+            requests: end.requests.saturating_sub(start.requests),
+            received_bytes: end.received_bytes.saturating_sub(start.received_bytes),
+            sent_bytes: end.sent_bytes.saturating_sub(start.sent_bytes),
+        };
+        lock(&self.closed).add(sender, traffic, now);
+    }
+
     pub(crate) fn received_bytes(&self) -> u64 {
         self.received_bytes.load(Ordering::Relaxed)
     }
@@ -146,7 +179,7 @@ impl Metered {
 
 impl Drop for Metered {
     fn drop(&mut self) {
-        lock(&self.meter.open).remove(self.index);
+        self.meter.close(self.index);
     }
 }
 

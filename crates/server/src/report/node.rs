@@ -3,19 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+pub(crate) use kvorum_frontend::SAMPLE_ONE_IN;
 use kvorum_monitor::{KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate};
 use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 use kvorum_stats::{Distribution, Summary};
 
-use super::{ClientsReport, DiskReport, VersionedKey};
+use super::{ClientsReport, DiskReport, LatencyReport, Selection, VersionedKey};
 
 /// How far back a node's history reaches.
 pub(crate) const HISTORY_SECONDS: u32 = 3600;
 /// The maximum number of steps in a history.
 pub(crate) const MAX_STEPS: usize = 120;
-/// One request in this many is sampled for hot keys.
-pub(crate) const SAMPLE_ONE_IN: u64 = 16;
 /// The number of entries in a summary of keys.
 pub(crate) const SUMMARY_KEYS: usize = 64;
 /// A summary keeps this much of a key.
@@ -27,6 +26,11 @@ pub(crate) enum Topic {
     /// With a history in steps of this many seconds, unless it is 0.
     Stats {
         step: u32,
+    },
+    /// With a history of the selected requests, in steps as for `Stats`.
+    Latency {
+        step: u32,
+        selection: Selection,
     },
     HotKeys,
     Diagnostics,
@@ -58,6 +62,7 @@ pub(crate) struct NodeReport {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Content {
     Stats(Box<StatsReport>),
+    Latency(Box<LatencyReport>),
     HotKeys(HotKeysReport),
     Diagnostics(NodeDiagnostics),
     BigKeys(Vec<VersionedKey>),
@@ -69,6 +74,10 @@ pub(crate) enum Content {
 impl Content {
     pub(crate) fn into_big_keys(self) -> Option<Vec<VersionedKey>> {
         if let Self::BigKeys(keys) = self { Some(keys) } else { None }
+    }
+
+    pub(crate) fn into_latency(self) -> Option<LatencyReport> {
+        if let Self::Latency(report) = self { Some(*report) } else { None }
     }
 
     pub(crate) fn into_clients(self) -> Option<ClientsReport> {

@@ -150,9 +150,10 @@ fn rate(samples: &[&Sample], count: fn(&Sample) -> u64) -> f64 {
     samples.iter().map(|it| count(it) as f64 * 1000.0 / it.duration_ms as f64).sum()
 }
 
-fn quantiles(latency: &Distribution) -> Option<Latency> {
+pub(super) fn quantiles(latency: &Distribution) -> Option<Latency> {
     let mut quantiles = Latency::default();
     quantiles.p50 = latency.quantile(0.5)?;
     quantiles.p99 = latency.quantile(0.99)?;
+    quantiles.max = latency.quantile(1.0);
     Some(quantiles)
 }

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::report::{HotKeysReport, PartitionSummary};
 use crate::runtime::load::Probe;
+use crate::runtime::shard_loop::ShardWaits;
 
 /// A shard's reads wait while this many bytes of their results are between threads.
 const TRANSIT_BYTES: usize = 4 << 20;
@@ -34,6 +35,8 @@ pub(crate) enum Mail {
     Trace(ClientRequest, Duration, oneshot::Sender<Traced>),
     /// A load probe.
     Probe(Probe),
+    /// Asks what the shard's requests have waited for since it was last asked.
+    Waits(oneshot::Sender<ShardWaits>),
     /// A request for the keys that this thread has sampled.
     HotKeys(oneshot::Sender<HotKeysReport>),
     /// Asks what the sessions of each client address are doing.

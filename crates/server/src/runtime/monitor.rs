@@ -6,6 +6,7 @@ mod events;
 mod gather;
 pub(crate) mod held_up;
 pub(crate) mod labels;
+mod latency;
 mod local;
 pub(crate) mod long_locks;
 pub(crate) mod planned_stop;

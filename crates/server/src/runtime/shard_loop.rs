@@ -29,15 +29,18 @@ use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
+use gaps::Gaps;
 use kvorum_engine::{Engine, Submitted, TryGet};
 use longest_turn::LongestTurn;
 use next_batch::NextBatch;
 use peers::Peers;
 use saving::Saving;
 use sessions::Sessions;
+use waits::Waits;
 
 mod counting;
 mod discard;
+mod gaps;
 mod hot_keys;
 mod longest_turn;
 mod next_batch;
@@ -45,10 +48,12 @@ mod peers;
 mod saving;
 mod sessions;
 mod unread;
+mod waits;
 
 pub(crate) use discard::discard;
 pub(crate) use sessions::{CallReply, Destination, ReplyObserver, SessionId, Ticket};
 pub(crate) use unread::Unread;
+pub(crate) use waits::ShardWaits;
 
 thread_local! {
     static CURRENT: RefCell<Option<ShardLoop>> = const { RefCell::new(None) };
@@ -95,6 +100,8 @@ pub(crate) struct ShardLoop {
     /// Wakes the task that resumes the shard after a [`ShardEffect::Yield`].
     resume: Arc<Notify>,
     longest_turn: LongestTurn,
+    gaps: Gaps,
+    waits: Waits,
 }
 
 /// Runs `f` with this thread's loop.
@@ -138,6 +145,8 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         flush: Arc::clone(&flush),
         resume: Arc::clone(&resume),
         longest_turn: LongestTurn::default(),
+        gaps: Gaps::default(),
+        waits: Waits::default(),
     };
     CURRENT.set(Some(this));
     with(|this| {
@@ -229,6 +238,16 @@ impl ShardLoop {
         self.shard.view()
     }
 
+    /// The likely arrival of input that was read at `read`, and has not arrived before `earliest`.
+    pub(crate) fn arrival(&self, earliest: Duration, read: Duration) -> Duration {
+        self.gaps.arrival(earliest.min(read), read)
+    }
+
+    /// Notes for how long a request, or a peer's message, has waited until it was taken up.
+    fn count_queueing(&mut self, waited: Duration) {
+        self.waits.queue.record(waited);
+    }
+
     fn mailbox(&self) -> &Arc<Mailbox> {
         &self.shared.mailboxes[usize::from(self.index.0)]
     }
@@ -266,6 +285,7 @@ impl ShardLoop {
                 Mail::Input(input) => self.inputs.push_back(input),
                 Mail::Durable(seq, since) => {
                     self.shard.phases().add(RequestPhase::LogReport, since.elapsed());
+                    self.waits.on_durable(seq, self.shared.clock.elapsed_at(since));
                     self.durable(seq);
                 }
                 Mail::Request(from, request, until) => {
@@ -278,6 +298,10 @@ impl ShardLoop {
                     probe.set_background(self.shard.background());
                     probe.set_longest_turn(self.longest_turn.recent(now.elapsed));
                     probe.answer(self.shard.served(), self.shard.journals(), self.shard.phases());
+                }
+                Mail::Waits(reply) => {
+                    let slots = self.shard.background().started_slots;
+                    drop(reply.send(self.waits.take(now.elapsed, self.longest_turn.take(), slots)));
                 }
                 Mail::BusyPartitions(reply) => {
                     drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));
@@ -307,6 +331,11 @@ impl ShardLoop {
     fn work(&mut self, now: Now) {
         self.longest_turn.begin(now.elapsed);
         while let Some(input) = self.inputs.pop_front() {
+            if let ShardInput::Peer { from, message, .. } = &input
+                && !message.is_request()
+            {
+                self.waits.on_response(from.node, message, now.elapsed);
+            }
             self.shard.step(now, input, &mut self.effects);
             self.perform();
         }
@@ -332,7 +361,11 @@ impl ShardLoop {
                 }
                 ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let (op, is_request) = (message.op(), message.is_request());
+                    let is_timed = message.asks_replica();
                     let is_sent = self.peers.send(to, lane, row, until, message);
+                    if is_timed && is_sent {
+                        self.waits.on_request(to.node, op, self.shared.clock.elapsed());
+                    }
                     if is_request && !is_sent {
                         self.inputs.push_back(ShardInput::Unsent { to: to.node, op });
                     }
@@ -428,7 +461,8 @@ impl ShardLoop {
             return;
         }
         let Some((batch, waited)) = self.next_batch.take() else { return };
-        self.longest_turn.begin(self.shared.clock.elapsed());
+        let now = self.shared.clock.elapsed();
+        self.longest_turn.begin(now);
         self.shard.phases().add(RequestPhase::LogBatch, waited);
         let sizes = batch.changes.iter().map(|(key, record)| {
             key.as_bytes().len() + record.as_ref().map_or(0, |record| record.as_bytes().len())
@@ -444,6 +478,8 @@ impl ShardLoop {
         if self.shared.engine.submit(batch) == Submitted::Durable {
             self.durable(seq);
             self.run();
+        } else {
+            self.waits.on_submitted(seq, now);
         }
         self.longest_turn.end(self.shared.clock.elapsed());
     }
@@ -483,7 +519,9 @@ impl ShardLoop {
         }
         self.flush_counts();
         self.arm();
-        self.longest_turn.end(self.shared.clock.elapsed());
+        let now = self.shared.clock.elapsed();
+        self.longest_turn.end(now);
+        self.gaps.on_turn_end(now);
     }
 
     fn arm(&mut self) {

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvorum_frontend::{Operation, PortSettings, SlowCommands, lock};
-use kvorum_stats::Histogram;
+use kvorum_stats::{Distribution, Histogram};
 use tokio::sync::watch;
 
 use crate::net::meter::Meter;
@@ -143,6 +143,12 @@ impl Usage {
 
     pub(crate) fn set_keyspace_bytes(&self, sizes: Option<BTreeMap<String, u64>>) {
         *lock(&self.keyspace_bytes) = sizes;
+    }
+
+    /// The latencies of the requests since the last call, by keyspace label.
+    pub(crate) fn take_latencies(&self) -> BTreeMap<(String, Operation), Distribution> {
+        self.totals();
+        std::mem::take(&mut lock(&self.ledger).untaken)
     }
 
     /// Does not wait for the shards, and may be called from any thread.

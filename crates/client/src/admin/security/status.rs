@@ -26,6 +26,8 @@ pub struct SecurityPolicy {
     pub peers_need_tls: bool,
     /// The keyspaces whose reads and writes are audited: names, or prefixes followed by `*`.
     pub audited_keyspaces: Vec<String>,
+    /// Those whose writes are audited with their commands and keys.
+    pub audited_writes: Vec<String>,
 }
 
 /// The security of a cluster and of its members.
@@ -150,9 +152,13 @@ async fn ask(
 
 impl SecurityPolicy {
     pub(super) fn from_wire(policy: Option<v1::SecurityPolicy>) -> SecurityPolicy {
-        let v1::SecurityPolicy { clients_need_tls, peers_need_tls, audited_keyspaces } =
-            policy.unwrap_or_default();
-        SecurityPolicy { clients_need_tls, peers_need_tls, audited_keyspaces }
+        let v1::SecurityPolicy {
+            clients_need_tls,
+            peers_need_tls,
+            audited_keyspaces,
+            audited_writes,
+        } = policy.unwrap_or_default();
+        SecurityPolicy { clients_need_tls, peers_need_tls, audited_keyspaces, audited_writes }
     }
 }
 

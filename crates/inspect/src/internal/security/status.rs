@@ -30,7 +30,8 @@ pub fn text(status: &SecurityStatus) -> String {
 
 /// Lists the audited keyspaces.
 pub fn audited(policy: &SecurityPolicy) -> String {
-    let keyspaces = &policy.audited_keyspaces;
+    let mut keyspaces = policy.audited_keyspaces.clone();
+    keyspaces.extend(policy.audited_writes.iter().map(|name| format!("{name} (writes with keys)")));
     if keyspaces.is_empty() { "none".into() } else { keyspaces.join(", ") }
 }
 

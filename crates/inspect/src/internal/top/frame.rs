@@ -3,7 +3,7 @@
 use kvorum_cli::internal::{Colour, Table};
 use kvorum_client::{Health, Respondent, Stats, Traffic};
 
-use super::tables;
+use super::{latency as latencies, tables};
 use crate::Snapshot;
 use crate::internal::figures::{ABSENT, byte_rate, cut, escaped, latency, rate};
 use crate::internal::health;
@@ -20,6 +20,8 @@ pub(super) struct Window {
 const TABLE_OVERHEAD: usize = 2;
 /// `kvctl bigkeys` has the others.
 const BIG_KEYS: usize = 10;
+/// The slowest pairs of keyspace and operation. `-o json` has the others.
+const SLOWEST_REQUESTS: usize = 8;
 
 /// Returns at most `window.height` lines, none wider than `window.width`.
 pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -> Vec<String> {
@@ -37,6 +39,17 @@ pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -
     let big_count = big.len().min(BIG_KEYS).min((free / 3).saturating_sub(TABLE_OVERHEAD));
     let big_lines = if big_count == 0 { 0 } else { big_count + TABLE_OVERHEAD };
     free -= big_lines;
+    // Latency gets up to half of the rest.
+    let latency = snapshot.latency.as_ref();
+    let requests = latency.map_or(&[][..], |latency| &latency.requests);
+    let fitting = |count: usize, available: usize| match available.saturating_sub(TABLE_OVERHEAD) {
+        rows if rows == 0 || count == 0 => 0,
+        rows => rows.min(count) + TABLE_OVERHEAD,
+    };
+    let wait_count = latency.map_or(0, |latency| latency.members.len());
+    let wait_lines = fitting(wait_count, free / 3);
+    let request_lines = fitting(requests.len().min(SLOWEST_REQUESTS), free / 2 - wait_lines);
+    free -= wait_lines + request_lines;
     // The other two share the rest, and each gets what the other does not need.
     let for_keys = (keys.len() + TABLE_OVERHEAD).min(free / 2);
     let keyspace_lines = (keyspaces.len() + TABLE_OVERHEAD).min(free - for_keys);
@@ -49,6 +62,11 @@ pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -
     };
     add(node_lines, stats.members.len(), &|rows| tables::nodes(&stats.members, rows, width));
     free -= add(keyspace_lines, keyspaces.len(), &|rows| tables::keyspaces(keyspaces, rows, width));
+    if let Some(latency) = latency {
+        let count = request_lines.saturating_sub(TABLE_OVERHEAD);
+        add(request_lines, count, &|rows| latencies::requests(requests, rows, width));
+        add(wait_lines, wait_count, &|rows| latencies::waits(latency, rows, width));
+    }
     add(big_lines, big_count, &|rows| tables::big_keys(big, rows, width));
     add(free, keys.len(), &|rows| tables::hot_keys(keys, rows, width));
     if keys.is_empty() && free >= 2 {
@@ -93,6 +111,12 @@ fn summary(snapshot: &Snapshot, notice: Option<&str>, window: Window) -> Vec<Str
     lines.extend(warnings.take(window.height / 12).map(|line| paint(Colour::Yellow, line)));
     lines.extend(gaps(stats).iter().map(|line| paint(Colour::Yellow, line)));
     lines.push(totals(stats.total.as_ref(), window.width));
+    let slow = match &snapshot.latency {
+        Some(latency) => latencies::verdict(latency, window.height / 6),
+        None if window.height >= 12 => vec!["the causes of latency are unavailable".to_owned()],
+        None => Vec::new(),
+    };
+    lines.extend(slow.iter().map(|line| paint(Colour::Yellow, line)));
     if window.height >= 12 {
         let seconds = stats.at_ms / 1000 % 86_400;
         let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);

@@ -96,7 +96,7 @@ fn errors(per_second: f64) -> Cell {
     if per_second > 0.0 { Cell::coloured(&text, Colour::Red) } else { text.into() }
 }
 
-fn name(name: &str, width: usize) -> Cell {
+pub(super) fn name(name: &str, width: usize) -> Cell {
     cut(&escaped(name), name_width(width)).into()
 }
 

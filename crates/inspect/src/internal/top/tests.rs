@@ -2,7 +2,8 @@
 
 use console::measure_text_width;
 use kvorum_client::{
-    HotKeys, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges, Traffic,
+    HotKeys, KeyspaceStats, Latencies, Latency, LatencyCause, MemberStats, NodeActivity,
+    NodeGauges, NodeWaits, RequestLatency, Traffic,
 };
 
 use super::*;
@@ -62,6 +63,7 @@ fn snapshot() -> Snapshot {
     stats.total = Some(traffic());
     stats.keyspaces = vec![keyspace("archive", 0.0), keyspace("carts", 12_300.0)];
     snapshot.hot_keys.insert(HotKeys::default()).keys = vec![hot_key(Some(b"cart:1"))];
+    snapshot.latency = Some(Latencies::default());
     snapshot
 }
 
@@ -159,4 +161,35 @@ fn old_figures_and_a_switch_of_nodes_are_announced() {
     assert_eq!(freshness.notice(at(9)).unwrap(), switched);
     freshness.responded("n2", at(40));
     assert_eq!(freshness.notice(at(41)), None);
+}
+
+#[test]
+fn slow_requests_come_with_their_cause_and_an_older_node_has_no_waits() {
+    let mut snapshot = snapshot();
+    let latency = snapshot.latency.insert(Latencies::default());
+    latency.members = snapshot.stats.members.iter().map(|node| node.member.clone()).collect();
+    latency.verdict = "put in carts has a p99 of 90 ms".into();
+    latency.causes.push_mut(LatencyCause::default()).message = "a slow disk: n1".into();
+    let request = latency.requests.push_mut(RequestLatency::default());
+    request.keyspace = "carts".into();
+    request.operation = "put".into();
+    request.latency.p99 = Duration::from_millis(90);
+    let node = latency.nodes.push_mut(NodeWaits::default());
+    node.node = "n1".into();
+    node.waits.sync = Some(Duration::from_millis(80));
+    node.waits.background.insert("repair".into(), 12.0);
+
+    let lines = plain(&snapshot, 120, 60);
+    let words = |line: &String| line.split_whitespace().collect::<Vec<_>>().join(" ");
+    let shown: Vec<String> = lines.iter().map(words).collect();
+    for expected in [
+        "slow: put in carts has a p99 of 90 ms",
+        "a slow disk: n1",
+        "carts put 0 0.00 ms 90.0 ms -",
+        "n1 - 80.0 ms - - - repair",
+        "n2 - - - - - -",
+    ] {
+        assert!(shown.iter().any(|line| line == expected), "{expected}: {lines:#?}");
+    }
+    assert!((0..40).all(|height| plain(&snapshot, 60, height).len() <= height));
 }

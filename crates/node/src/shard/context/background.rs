@@ -35,6 +35,8 @@ pub(super) struct Background {
     bulk: BTreeMap<Origin, Step>,
     /// How many of those are [`Work::ForwardedBulk`].
     forwarded: usize,
+    /// Indexed by [`Work`].
+    started_slots: [u64; Work::ALL.len()],
 }
 
 /// The slots of a request or a row of this size.
@@ -63,7 +65,12 @@ impl Context {
     }
 
     pub(crate) fn start_step(&mut self, work: Work, slots: u32) -> Step {
+        self.background.started_slots[work as usize] += u64::from(slots);
         self.background.scheduler.start(self.now.elapsed, work, slots)
+    }
+
+    pub(crate) fn started_slots(&self) -> [u64; Work::ALL.len()] {
+        self.background.started_slots
     }
 
     /// Frees the slots of a step. Its `bytes` count against the rate of its kind of work.

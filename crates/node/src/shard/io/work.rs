@@ -9,6 +9,9 @@ pub struct BackgroundStats {
     pub bulk_waiting: usize,
     /// Number of bulk requests that have started since startup.
     pub bulk_started: u64,
+    /// The slots of the steps that have started since startup, in the order of [`Work::ALL`].
+    #[doc(hidden)]
+    pub started_slots: [u64; Work::ALL.len()],
 }
 
 /// A kind of work that yields to ordinary requests. Each has its own slots and its own rate.
@@ -37,4 +40,37 @@ pub enum Work {
     Bulk,
     /// The bulk requests that other nodes have forwarded.
     ForwardedBulk,
+}
+
+impl Work {
+    /// All kinds, in the order of their declaration.
+    pub const ALL: [Self; 11] = [
+        Self::Repair,
+        Self::Stream,
+        Self::Source,
+        Self::Verification,
+        Self::Hints,
+        Self::Purge,
+        Self::Flush,
+        Self::Move,
+        Self::Conversion,
+        Self::Bulk,
+        Self::ForwardedBulk,
+    ];
+
+    /// The name in reports. Both ends of the same work share one.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Repair | Self::Source => "repair",
+            Self::Stream => "streaming",
+            Self::Verification => "verification",
+            Self::Hints => "hints",
+            Self::Purge => "purge",
+            Self::Flush => "flush",
+            Self::Move => "move",
+            Self::Conversion => "conversion",
+            Self::Bulk | Self::ForwardedBulk => "bulk",
+        }
+    }
 }

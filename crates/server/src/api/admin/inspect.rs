@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_cluster::{Agreement, Mode, PurgeWait, purge_waits};
-use kvorum_frontend::{ApiRequest, Refusal, RequestKind, Right};
+use kvorum_frontend::{ApiRequest, Feed, Refusal, RequestKind, Right};
+use kvorum_journal::Event;
 use kvorum_node::{ClientOperation, ClientResponse, Explanation, FailureKind, RequestError};
 use kvorum_record::merge;
 use kvorum_ring::PartitionId;
@@ -12,9 +13,21 @@ use kvorum_ring::PartitionId;
 use super::{Action, Admin, AdminError, StatusReport, layout_of};
 use crate::api::data::{self};
 use crate::api::request::resolve;
+use crate::api::watch::removal;
 use crate::runtime::control_loop::{ControlEvent, RepairChange};
 use crate::runtime::mailbox::Traced;
 use crate::runtime::shard_loop;
+
+/// What is known about the time of a key's tombstones.
+#[derive(Debug)]
+pub(crate) enum Removal {
+    /// Each tombstone has the time of its delete, if there are any.
+    AsStored,
+    /// They come from a journal, which still has the delete.
+    Found(Event),
+    /// They come from a journal, and tell only by when the key was deleted.
+    Unknown,
+}
 
 impl Admin {
     /// Collects every replica's record of a key and the hints for it, and reports when its
@@ -62,6 +75,32 @@ impl Admin {
         let mut agreements = repair.agreements;
         agreements.retain(|agreement| agreement.partition == partition);
         Ok((explanation, agreements, mode))
+    }
+
+    /// Looks for the delete of a key that [`Self::explain`] has found to have tombstones.
+    pub(crate) async fn removal(
+        &self,
+        keyspace: &str,
+        key: Bytes,
+        explanation: &Explanation,
+        timeout: Duration,
+    ) -> Result<Removal, AdminError> {
+        let view = self.authorize(Action::new("why", Right::Read).on_keyspace(keyspace))?.view();
+        let records = explanation.replicas.iter().filter_map(|it| it.held.as_ref().ok()?.as_ref());
+        let tombstones = records.filter(|record| record.has_tombstone());
+        let Some(newest) = tombstones.map(kvorum_record::Record::version).max() else {
+            return Ok(Removal::AsStored);
+        };
+        let found = data::keyspace(&view, keyspace)?;
+        let storage_id = view.catalog.storage_id(found.id);
+        let storage_id = storage_id.filter(|id| view.catalog.has_journals(*id));
+        let Some((storage_id, partition)) = storage_id.zip(view.partition_in(found.id, &key))
+        else {
+            return Ok(Removal::AsStored);
+        };
+        let search = removal::find(Feed { keyspace: found.id, storage_id, partition }, key, newest);
+        let event = tokio::time::timeout(timeout, search).await.ok().flatten();
+        Ok(event.map_or(Removal::Unknown, Removal::Found))
     }
 
     /// What the purge of a key's tombstone or expired value waits for.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_control::ChangeErrorKind;
-use kvorum_frontend::Right;
-use kvorum_monitor::{Diagnostics, HotKeys, Stats};
+use kvorum_frontend::{Operation, Right};
+use kvorum_monitor::{Diagnostics, HotKeys, Latencies, Stats};
 
 use super::{Admin, AdminError};
 use crate::api::Action;
-use crate::report::step_for;
+use crate::report::{Content, Selection, Topic, merge_latencies, step_for};
 
 pub(crate) use key_counts::KeyCounts;
 
@@ -24,6 +24,28 @@ impl Admin {
         let mut stats = Arc::unwrap_or_clone(stats);
         stats.history.retain(|point| point.age < history);
         Ok(stats)
+    }
+
+    /// The latency of requests and its causes, with a history as for [`Self::stats`].
+    pub(crate) async fn latencies(
+        &self,
+        history: Duration,
+        selection: Selection,
+    ) -> Result<Latencies, AdminError> {
+        let node = self.authorize(Action::new("latency", Right::Monitor))?;
+        let names = Operation::ALL.map(Operation::name);
+        if selection.operation.as_deref().is_some_and(|name| !names.contains(&name)) {
+            let message = format!("there is no such operation; use {}", names.join(", "));
+            return Err(AdminError::invalid(message));
+        }
+        let step = step_for(history);
+        let topic = Topic::Latency { step, selection: selection.clone() };
+        let gathered = node.monitor.gather(topic, Content::into_latency).await;
+        let gathered = gathered.ok_or_else(AdminError::stopping)?;
+        let mut latencies = merge_latencies(gathered, &selection, step);
+        latencies.at_ms = self.unix_ms();
+        latencies.history.retain(|point| point.age < history);
+        Ok(latencies)
     }
 
     /// The hot keys, with the names of those that the client may read.

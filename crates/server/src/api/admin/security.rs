@@ -9,6 +9,7 @@ use std::time::Duration;
 use kvorum_auth::{
     Change, RateLimits, Rights, Security, SecurityError, Token, TokenId, TokenRecord, User,
 };
+use kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
 use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, Proposal, SecurityRequest};
 use kvorum_frontend::Right;
 
@@ -141,10 +142,24 @@ impl Admin {
         let action = Action::new(request.change.action(), Right::Admin).on(&subject);
         let requester = self.requester(&[action]);
         self.administer(action, async |node| {
+            let audits_writes = match &request.change {
+                Change::AuditWrites { .. } => true,
+                Change::Import(import) => !import.audited_writes().is_empty(),
+                _ => false,
+            };
+            // An older node would record nothing, and would drop the setting from the next cluster
+            // state that it proposes.
+            if audits_writes && node.view().protocol() < SAFE_DEFAULTS_PROTOCOL {
+                let message = "writes can be audited with their keys once the cluster has \
+                               finished its upgrade; see `kvctl status`";
+                return Err(AdminError::change(ChangeErrorKind::Refused, message.to_owned()));
+            }
             // Each node records only the requests that it receives. Other nodes without a log warn
             // in their status.
-            if matches!(request.change, Change::Audit { is_on: true, .. })
-                && node.gate.observer.audit_log().is_none()
+            if matches!(
+                request.change,
+                Change::Audit { is_on: true, .. } | Change::AuditWrites { .. }
+            ) && node.gate.observer.audit_log().is_none()
             {
                 let message = format!(
                     "{} has no audit log, and would record nothing; restart every node with \

@@ -12,7 +12,8 @@ use super::DropCause;
 /// The longest text from a client that a line shows. No valid name is as long.
 const MAX_TEXT_BYTES: usize = 256;
 
-/// Who did what, and how it ended. It has no place for keys, values or error messages.
+/// Who did what, and how it ended. It has no place for values or error messages, and a key only
+/// where the operator has asked for keys.
 #[derive(Clone, Debug)]
 pub(in crate::api) struct Entry {
     /// `None` if the client could not be authenticated.
@@ -26,6 +27,23 @@ pub(in crate::api) struct Entry {
     pub(in crate::api) keyspace: Option<Text>,
     pub(in crate::api) target: Option<Text>,
     pub(in crate::api) outcome: &'static str,
+    pub(in crate::api) write: Option<Box<Write>>,
+}
+
+/// The further fields of a line about a write to one key.
+#[derive(Clone, Debug, Serialize)]
+pub(in crate::api) struct Write {
+    command: &'static str,
+    key: Option<Text>,
+    key_encoding: Option<&'static str>,
+}
+
+impl Write {
+    pub(in crate::api) fn new(command: &'static str, key: Option<&[u8]>) -> Self {
+        let key = key.map(kvorum_monitor::json::text);
+        let key_encoding = key.as_ref().map(|(_, encoding)| encoding.unwrap_or("utf8"));
+        Self { command, key: key.map(|(text, _)| Text::new(&text)), key_encoding }
+    }
 }
 
 /// Text that a client chose: bounded, and without a token that was pasted in place of a name.
@@ -65,6 +83,8 @@ impl Entry {
             keyspace: &'a Option<Text>,
             target: &'a Option<Text>,
             outcome: &'a str,
+            #[serde(flatten)]
+            write: &'a Option<Box<Write>>,
         }
         let line = Line {
             time: time(unix_ms),
@@ -78,6 +98,7 @@ impl Entry {
             keyspace: &self.keyspace,
             target: &self.target,
             outcome: self.outcome,
+            write: &self.write,
         };
         append(&line, out);
     }
@@ -135,6 +156,7 @@ pub(super) mod tests {
             keyspace: Some(Text::new(keyspace)),
             target: None,
             outcome: "ok",
+            write: None,
         }
     }
 

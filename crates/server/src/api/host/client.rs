@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use kvorum_cluster::CacheSettings;
 use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
 use kvorum_frontend::{
-    ApiRequest, Failure, Operation, Outcome, Part, Refusal, Reply, ReplySink, RequestKind, Right,
-    Rights, Submission, Target, lock,
+    ApiRequest, Failure, KeySample, KeyWrite, Operation, Outcome, Part, Refusal, Reply, ReplySink,
+    RequestKind, Right, Rights, Submission, Target, lock,
 };
 use kvorum_node::{ClientOperation, FailureKind, RequestError, strong};
 use kvorum_record::KeyspaceId;
@@ -51,7 +51,7 @@ impl kvorum_frontend::Principal for ProtocolClient {
         request: ApiRequest,
         arrived: std::time::Instant,
     ) -> BoxFuture<'static, Result<Reply, RequestError>> {
-        let counted = Counted::in_keyspace(&request.keyspace);
+        let counted = Counted::in_keyspace(&request.keyspace, arrived);
         let called = data::call(&mut lock(&self.principal), kind, counted, |turn| {
             let deadline = turn.time_of(arrived).min(turn.now()) + request.timeout;
             Ok((request, deadline))
@@ -178,8 +178,10 @@ struct ProtocolSession(Session);
 
 impl kvorum_frontend::Session for ProtocolSession {
     fn submit(&mut self, batch: &mut Vec<Submission>) {
+        let are_keys_reported = self.0.are_keys_reported;
         self.0.turn(|turn| {
-            for Submission { id, kind, bytes, request } in batch.drain(..) {
+            for Submission { id, kind, bytes, mut request } in batch.drain(..) {
+                request.are_keys_reported = are_keys_reported;
                 if let Some(ticket) = turn.reserve(id, kind, bytes, Counted::No) {
                     let deadline = turn.now() + request.timeout;
                     turn.submit(ticket, request, deadline);
@@ -211,5 +213,25 @@ impl kvorum_frontend::Session for ProtocolSession {
 
     fn flush_counts(&self) {
         data::flush_counts();
+    }
+
+    fn count_delay(&self, delay: Duration) {
+        self.0.delay.set(delay);
+    }
+
+    fn take_over_keys(&mut self) {
+        self.0.are_keys_reported = true;
+    }
+
+    fn sample_key(&self, sample: KeySample<'_>) {
+        data::count_key(sample);
+    }
+
+    fn audits_writes(&self, keyspace: &str) -> bool {
+        self.0.audits_writes(keyspace)
+    }
+
+    fn audit_write(&self, write: KeyWrite<'_>) {
+        self.0.audit_write(write);
     }
 }

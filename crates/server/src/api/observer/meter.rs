@@ -15,6 +15,7 @@ use kvorum_node::strong::Update;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind};
 
 use super::allowances::Allowance;
+use super::writes::AuditedWrites;
 use super::{Observer, Outcome, entry, is_open};
 use crate::api::audit::{AuditLog, Class, Entry};
 use crate::api::identity::{Caller, Holder, Identity};
@@ -36,7 +37,7 @@ impl Observer {
             Ok(Holder::User(user)) => self.allowances.of(user, security, self.clock),
             Ok(Holder::ClusterKey | Holder::Waiting(_)) | Err(_) => None,
         };
-        let log = self.audit.as_ref().filter(|_| !security.policy().audited().is_empty());
+        let log = self.audit.as_ref().filter(|_| security.policy().audits_anything());
         Meter {
             allowance,
             auditing: log.map(|log| (Arc::clone(security), Arc::clone(log))),
@@ -75,14 +76,24 @@ impl Meter {
         let is_update = matches!(request.operation, ClientOperation::Command(_));
         let returns_data = is_update || !request.operation.is_write();
         let allowance = self.allowance.as_ref().filter(|_| returns_data).cloned();
-        Ok(match &self.auditing {
-            Some((security, log)) if security.policy().audits(&request.keyspace) => {
-                let entry = Some(entry(caller, action_of(request), Outcome::Indeterminate.name()));
-                let (log, outcome) = (Arc::clone(log), OnceLock::new());
-                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
-            }
-            _ => allowance.map(|allowance| allowance as _),
-        })
+        let Some((security, log)) = &self.auditing else {
+            return Ok(allowance.map(|allowance| allowance as _));
+        };
+        let action = action_of(request);
+        // Unlike the request, the action names the default keyspace.
+        let keyspace = action.keyspace.unwrap_or_default();
+        let next: Option<Arc<dyn ReplyObserver>> = if security.policy().audits(keyspace) {
+            let entry = Some(entry(caller, action, Outcome::Indeterminate.name()));
+            let (log, outcome) = (Arc::clone(log), OnceLock::new());
+            Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
+        } else {
+            allowance.map(|allowance| allowance as _)
+        };
+        let has_own_keys = request.operation.is_write() && !request.are_keys_reported;
+        if has_own_keys && security.policy().audits_writes(keyspace) {
+            return Ok(Some(Arc::new(AuditedWrites::new(Arc::clone(log), caller, request, next))));
+        }
+        Ok(next)
     }
 
     /// Admits a request only if no rate limit and no audit applies to it.
@@ -132,17 +143,7 @@ struct AuditedRequest {
 impl ReplyObserver for AuditedRequest {
     fn on_reply(&self, response: &ClientResponse) {
         let is_transaction = self.entry.as_ref().is_some_and(|entry| entry.action == TRANSACT);
-        let _ = self.outcome.set(match response {
-            ClientResponse::Failed(error) if error.kind == FailureKind::Indeterminate => {
-                Outcome::Indeterminate
-            }
-            ClientResponse::Failed(_) => Outcome::Rejected,
-            ClientResponse::Outcome(_) => match response.clone().into_updated() {
-                Ok(updated) if updated.is_applied || is_transaction => Outcome::Applied,
-                _ => Outcome::Rejected,
-            },
-            _ => Outcome::Applied,
-        });
+        let _ = self.outcome.set(outcome_of(response, is_transaction));
         if let Some(allowance) = &self.allowance {
             allowance.on_reply(response);
         }
@@ -155,6 +156,20 @@ impl Drop for AuditedRequest {
             let outcome = self.outcome.get().map_or(entry.outcome, |outcome| outcome.name());
             self.log.record(Class::Data, || Entry { outcome, ..entry });
         }
+    }
+}
+
+pub(super) fn outcome_of(response: &ClientResponse, is_transaction: bool) -> Outcome {
+    match response {
+        ClientResponse::Failed(error) if error.kind == FailureKind::Indeterminate => {
+            Outcome::Indeterminate
+        }
+        ClientResponse::Failed(_) => Outcome::Rejected,
+        ClientResponse::Outcome(_) => match response.clone().into_updated() {
+            Ok(updated) if updated.is_applied || is_transaction => Outcome::Applied,
+            _ => Outcome::Rejected,
+        },
+        _ => Outcome::Applied,
     }
 }
 

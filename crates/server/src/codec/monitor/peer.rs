@@ -3,20 +3,26 @@
 use std::time::Duration;
 
 use kvorum_record::{KeyspaceId, NodeId};
-use kvorum_stats::{Distribution, Entry};
+use kvorum_stats::Entry;
 use kvorum_wire::v1;
 use v1::node_report::Topic as Reported;
 use v1::node_report_request::Topic as Requested;
 
+use super::latency::{decode_buckets, encode_buckets};
 use super::{each, non_empty};
 use crate::report::{
     ContactsReport, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS, NodeReport,
-    SUMMARY_KEYS, Sample, StatsReport, Topic,
+    SUMMARY_KEYS, Sample, Selection, StatsReport, Topic,
 };
 
 pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
     let topic = match topic {
         Topic::Stats { step } => Requested::Stats(step),
+        Topic::Latency { step, selection } => Requested::Latency(v1::LatencyReportRequest {
+            step,
+            keyspace: selection.keyspace.unwrap_or_default(),
+            operation: selection.operation.unwrap_or_default(),
+        }),
         Topic::HotKeys => Requested::HotKeys(v1::Nothing {}),
         Topic::Diagnostics => Requested::Diagnostics(v1::Nothing {}),
         Topic::BigKeys { keyspace } => Requested::BigKeys(keyspace.unwrap_or_default()),
@@ -34,6 +40,11 @@ pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
 pub(crate) fn decode_request(request: v1::NodeReportRequest) -> Option<Topic> {
     Some(match request.topic? {
         Requested::Stats(step) => Topic::Stats { step },
+        Requested::Latency(v1::LatencyReportRequest { step, keyspace, operation }) => {
+            let selection =
+                Selection { keyspace: non_empty(keyspace), operation: non_empty(operation) };
+            Topic::Latency { step, selection }
+        }
         Requested::HotKeys(_) => Topic::HotKeys,
         Requested::Diagnostics(_) => Topic::Diagnostics,
         Requested::BigKeys(keyspace) => Topic::BigKeys { keyspace: non_empty(keyspace) },
@@ -53,6 +64,7 @@ pub(crate) fn encode_report(report: NodeReport) -> v1::NodeReport {
             keyspaces: each(it.keyspaces, Into::into),
             history: each(it.history, |sample| sample.map_or_default(encode_sample)),
         }),
+        Content::Latency(latency) => Reported::Latency((*latency).into()),
         Content::HotKeys(it) => Reported::HotKeys(v1::HotKeysReport {
             duration_ms: it.duration.as_millis() as u64,
             reads: Some(encode_summary(&it.reads)),
@@ -84,6 +96,7 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
             keyspaces: each(it.keyspaces, Into::into),
             history: it.history.into_iter().take(MAX_STEPS).map(decode_sample).collect(),
         })),
+        Reported::Latency(latency) => Content::Latency(Box::new(latency.into())),
         Reported::HotKeys(it) => Content::HotKeys(HotKeysReport {
             duration: Duration::from_millis(it.duration_ms),
             reads: decode_summary(it.reads?),
@@ -105,11 +118,6 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
 }
 
 fn encode_sample(it: Sample) -> v1::UsageSample {
-    let buckets = |latency: &Distribution| {
-        let buckets = latency.buckets().map(|(bound, count)| (bound.as_micros() as u64, count));
-        let (bounds_us, counts) = buckets.unzip();
-        Some(v1::LatencyBuckets { bounds_us, counts })
-    };
     v1::UsageSample {
         duration_ms: it.duration_ms,
         reads: it.reads,
@@ -117,8 +125,8 @@ fn encode_sample(it: Sample) -> v1::UsageSample {
         errors: it.errors,
         bytes_in: it.bytes_in,
         bytes_out: it.bytes_out,
-        read_latency: buckets(&it.read_latency),
-        write_latency: buckets(&it.write_latency),
+        read_latency: Some(encode_buckets(&it.read_latency)),
+        write_latency: Some(encode_buckets(&it.write_latency)),
         cpu_us: it.cpu_us,
         repair_keys: it.repair_keys,
         repair_bytes: it.repair_bytes,
@@ -129,10 +137,6 @@ fn encode_sample(it: Sample) -> v1::UsageSample {
 }
 
 fn decode_sample(it: v1::UsageSample) -> Option<Sample> {
-    let latency = |buckets: Option<v1::LatencyBuckets>| {
-        let v1::LatencyBuckets { bounds_us, counts } = buckets.unwrap_or_default();
-        bounds_us.into_iter().map(Duration::from_micros).zip(counts).collect()
-    };
     (it.duration_ms > 0).then(|| Sample {
         duration_ms: it.duration_ms,
         reads: it.reads,
@@ -140,8 +144,8 @@ fn decode_sample(it: v1::UsageSample) -> Option<Sample> {
         errors: it.errors,
         bytes_in: it.bytes_in,
         bytes_out: it.bytes_out,
-        read_latency: latency(it.read_latency),
-        write_latency: latency(it.write_latency),
+        read_latency: decode_buckets(it.read_latency),
+        write_latency: decode_buckets(it.write_latency),
         cpu_us: it.cpu_us,
         repair_keys: it.repair_keys,
         repair_bytes: it.repair_bytes,

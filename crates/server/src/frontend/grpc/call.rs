@@ -25,7 +25,7 @@ impl Call {
         time: CallTime,
         principal: &mut Principal,
     ) -> Self {
-        let counted = Counted::in_keyspace(convert::keyspace_of(&operation));
+        let counted = Counted::in_keyspace(convert::keyspace_of(&operation), time.arrived);
         let mut coverage = None;
         let reply = data::call(principal, convert::kind_of(&operation), counted, |turn| {
             // A single request has no earlier ones from which its transit time could be estimated.

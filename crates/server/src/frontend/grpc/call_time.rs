@@ -21,7 +21,7 @@ use crate::net::accept::ConnectionInfo;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallTime {
     /// The earliest time at which the whole request may have arrived.
-    arrived: Instant,
+    pub(super) arrived: Instant,
     /// The deadline, slightly before the client's own so that the outcome still reaches it.
     pub(crate) ends: Option<Instant>,
     pub(crate) priority: Priority,

@@ -73,6 +73,7 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Cluster/CheckStop" => ("node.ok_to_stop", Monitor),
         "/kvorum.v1.Monitor/Stats" => ("stats", Monitor),
         "/kvorum.v1.Monitor/HotKeys" => ("hotkeys", Monitor),
+        "/kvorum.v1.Monitor/Latency" => ("latency", Monitor),
         "/kvorum.v1.Monitor/BigKeys" => ("bigkeys", Monitor),
         "/kvorum.v1.Monitor/Clients" => ("clients", Monitor),
         "/kvorum.v1.Monitor/Disk" => ("disk", Monitor),
@@ -99,7 +100,9 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Security/SetLimits" => ("user.limit", Admin),
         "/kvorum.v1.Security/CreateToken" => ("token.create", Admin),
         "/kvorum.v1.Security/RevokeToken" => ("token.revoke", Admin),
-        "/kvorum.v1.Security/SetAudit" => ("security.audit", Admin),
+        "/kvorum.v1.Security/SetAudit" | "/kvorum.v1.Security/AuditWrites" => {
+            ("security.audit", Admin)
+        }
         "/kvorum.v1.Security/Require" => ("security.require", Admin),
         "/kvorum.v1.Security/Relax" => ("security.relax", Admin),
 

@@ -196,12 +196,12 @@ impl SessionStream {
     /// Reserves the requests of one message, which arrived at `arrived` or later.
     fn admit(&mut self, requests: Vec<v1::Request>, arrived: Instant) {
         self.session.turn(|turn| {
-            let arrived = turn.time_of(arrived);
+            let arrived_at = turn.time_of(arrived);
             for v1::Request { id, operation } in requests {
                 let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
                 let bytes = operation.as_ref().map_or(0, |it| convert::reserved_bytes(it, turn));
                 let keyspace = operation.as_ref().map(convert::keyspace_of);
-                let counted = keyspace.map_or(Counted::No, |name| turn.counted_in(name));
+                let counted = keyspace.map_or(Counted::No, |name| turn.counted_in(name, arrived));
                 let Some(ticket) = turn.reserve(id, kind, bytes, counted) else { continue };
                 let Some(operation) = operation else {
                     let failure = answer_to_probe(turn.is_ready());
@@ -209,7 +209,7 @@ impl SessionStream {
                     continue;
                 };
                 let timeout_start =
-                    convert::timeout_start(&operation, &mut self.transit, arrived, turn.now());
+                    convert::timeout_start(&operation, &mut self.transit, arrived_at, turn.now());
                 self.admitted.push_back(Admitted { id, ticket, operation, timeout_start });
             }
         });

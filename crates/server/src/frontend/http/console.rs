@@ -67,6 +67,7 @@ enum Endpoint {
     WhoAmI,
     Cluster,
     Partitions,
+    Latency,
     HotKeys,
     BigKeys,
     Clients,
@@ -79,10 +80,11 @@ enum Endpoint {
 }
 
 /// Each path under `/api/`, and what it requires.
-const ENDPOINTS: [(&str, Endpoint, Action<'static>); 12] = [
+const ENDPOINTS: [(&str, Endpoint, Action<'static>); 13] = [
     ("whoami", Endpoint::WhoAmI, Viewer::IDENTIFY),
     ("cluster", Endpoint::Cluster, Viewer::MONITOR),
     ("partitions", Endpoint::Partitions, Viewer::MONITOR),
+    ("latency", Endpoint::Latency, Viewer::MONITOR),
     ("hotkeys", Endpoint::HotKeys, Viewer::MONITOR),
     ("bigkeys", Endpoint::BigKeys, Viewer::MONITOR),
     ("clients", Endpoint::Clients, Viewer::MONITOR),
@@ -141,6 +143,7 @@ impl Console {
                 self.overviews.get(&self.node, &self.shards, &viewer, query).await?
             }
             Endpoint::Partitions => self.partitions.get(partitions::build(viewer.admin())).await?,
+            Endpoint::Latency => causes::latency(&viewer, query).await?,
             Endpoint::HotKeys => causes::hot_keys(&viewer).await?,
             Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
             Endpoint::Clients => causes::clients(&viewer).await?,

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::Sources;
-use crate::net::meter::ConnectionTraffic;
+use crate::net::meter::{ClosedTraffic, ConnectionTraffic, Sender};
 use crate::report::{ClientsReport, KEY_LABEL_BYTES, MAX_CONNECTIONS_OF_MEMBER};
 use crate::runtime::mailbox::Mail;
 
@@ -32,7 +32,11 @@ pub(super) async fn keep_marking(sources: &Sources) {
 pub(super) async fn report(sources: &Sources, limit: usize) -> ClientsReport {
     let mut activities = activities(sources).await;
     let mut report = ClientsReport::default();
+    let mut closed = BTreeMap::new();
     for (port, meter) in sources.usage.client_meters() {
+        for (sender, traffic) in meter.closed_traffic() {
+            traffic.add_to(&mut closed, (port, sender));
+        }
         for traffic in meter.traffic() {
             let activity = traffic.remote.address().and_then(|address| activities.remove(&address));
             let described = describe(&sources.name, port, &traffic, activity.unwrap_or_default());
@@ -40,6 +44,9 @@ pub(super) async fn report(sources: &Sources, limit: usize) -> ClientsReport {
         }
     }
     report.total = report.connections.len() as u64;
+    for ((port, sender), traffic) in closed {
+        report.connections.push(describe_closed(&sources.name, port, &sender, &traffic));
+    }
     report.slow_commands = sources.usage.slow_commands.latest();
     for slow in &mut report.slow_commands {
         slow.words.clear();
@@ -95,5 +102,28 @@ fn describe(
     connection.waits_for = waits_for.name().to_owned();
     connection.key = key;
     connection.waited = activity.waited;
+    connection
+}
+
+fn describe_closed(
+    node: &str,
+    port: &str,
+    sender: &Sender,
+    traffic: &ClosedTraffic,
+) -> ClientConnection {
+    let age = traffic.since.elapsed();
+    let rate = |count: u64| count as f64 / age.as_secs_f64().max(1.0);
+    let mut connection = ClientConnection::default();
+    connection.node = node.to_owned();
+    connection.port = port.to_owned();
+    connection.address = sender.host.map_or_default(|host| host.to_string());
+    connection.user = sender.user.as_deref().unwrap_or_default().to_owned();
+    connection.name = Some(String::new());
+    connection.age = age;
+    connection.requests_per_second = rate(traffic.requests);
+    connection.bytes_in_per_second = rate(traffic.received_bytes);
+    connection.bytes_out_per_second = rate(traffic.sent_bytes);
+    connection.waits_for = Wait::default().name().to_owned();
+    connection.closed = traffic.connections;
     connection
 }

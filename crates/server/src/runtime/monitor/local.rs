@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kvorum_cluster::{Agreement, View};
 use kvorum_control::{ControlInput, MemberStatus, PartitionUsage, Status, UsageUnit};
+use kvorum_engine::Engine;
 use kvorum_frontend::{Service, lock};
 use kvorum_gossip::State;
 use kvorum_monitor::{ClusterEvent, NodeDiagnostics, NodeGauges, SeenMember};
@@ -14,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::events::Events;
+use super::latency::{self, LatencyHistory};
 use super::reading::{out_of_sync, read, streaming};
 use super::sampler::Sampler;
 use super::{ask, clients, held_up, long_locks};
@@ -46,6 +48,7 @@ pub(crate) struct Sources {
     pub(crate) settings: String,
     pub(crate) metrics_text: Box<dyn Fn() -> String + Send + Sync>,
     pub(crate) memory_budget: u64,
+    pub(crate) engine: Arc<dyn Engine>,
     pub(crate) shards: Shards,
     pub(crate) clock: Clock,
     pub(crate) usage: Arc<Usage>,
@@ -65,6 +68,7 @@ pub(crate) struct Sources {
 pub(super) struct Local {
     pub(super) sources: Sources,
     cores: u32,
+    latency: Mutex<LatencyHistory>,
     sampler: Mutex<Sampler>,
     events: Mutex<Events>,
 }
@@ -92,6 +96,7 @@ impl Local {
         events.add(began_ms, "started", Some(name), message);
         Self {
             cores: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32),
+            latency: Mutex::default(),
             sampler: Mutex::new(Sampler::new(read(&sources))),
             events: Mutex::new(events),
             sources,
@@ -102,6 +107,7 @@ impl Local {
     pub(super) async fn run(&self) {
         tokio::join!(
             self.keep_sampling(),
+            latency::keep_sampling(&self.sources, &self.latency),
             self.follow_members(),
             self.follow_views(),
             self.announce_load(),
@@ -122,6 +128,10 @@ impl Local {
                     keyspace.cache = caches.remove(&keyspace.name);
                 }
                 Content::Stats(Box::new(report))
+            }
+            Topic::Latency { step, selection } => {
+                let report = lock(&self.latency).report(&self.sources.name, step, &selection);
+                Content::Latency(Box::new(report))
             }
             Topic::HotKeys => Content::HotKeys(self.hot_keys().await?),
             Topic::Diagnostics => Content::Diagnostics(self.diagnostics().await?),

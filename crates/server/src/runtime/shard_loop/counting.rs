@@ -85,13 +85,18 @@ impl ShardLoop {
     }
 
     /// Notes commands that a front end has run as any number of uncounted requests. They are
-    /// counted by the next [`Self::flush_counts`].
+    /// counted by the next [`Self::flush_counts`]. They may have waited for `delay` before `since`.
     pub(crate) fn count(
         &mut self,
         session: SessionId,
-        (keyspace, at): (&str, Duration),
+        (keyspace, since): (&str, Duration),
+        delay: Duration,
         commands: impl Iterator<Item = (Operation, Outcome)>,
     ) {
+        let at = self.arrival(since.saturating_sub(delay), since);
+        if at < since {
+            self.count_queueing(since.saturating_sub(at));
+        }
         let (keyspace, client) = (self.keyspace_id(keyspace), self.sessions.client(session));
         for (operation, outcome) in commands {
             let request = Started { operation, keyspace, at };

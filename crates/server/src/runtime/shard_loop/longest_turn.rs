@@ -14,6 +14,8 @@ pub(super) struct LongestTurn {
     window: u64,
     current: Duration,
     previous: Duration,
+    /// The longest turn since [`Self::take`] was last called.
+    untaken: Duration,
 }
 
 impl LongestTurn {
@@ -26,8 +28,15 @@ impl LongestTurn {
     pub(super) fn end(&mut self, now: Duration) {
         if let Some(began) = self.began.take() {
             self.rotate(now);
-            self.current = self.current.max(now.saturating_sub(began));
+            let turn = now.saturating_sub(began);
+            self.current = self.current.max(turn);
+            self.untaken = self.untaken.max(turn);
         }
+    }
+
+    /// The longest turn that has ended since the last call.
+    pub(super) fn take(&mut self) -> Duration {
+        std::mem::take(&mut self.untaken)
     }
 
     /// The longest turn that has ended in the last 10 to 20 seconds.

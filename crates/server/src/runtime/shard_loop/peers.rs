@@ -121,6 +121,7 @@ impl ShardLoop {
         self.adopt_posted_view();
         let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
         let arrived = self.shared.clock.elapsed_at(arrived);
+        self.count_queueing(now.elapsed.saturating_sub(self.arrival(arrived, now.elapsed)));
         let mut left = arrived;
         for frame in frames {
             match frame {
@@ -161,6 +162,7 @@ impl ShardLoop {
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
         self.inputs.extend(ops.map(|op| ShardInput::Unsent { to: node, op }));
+        self.waits.on_peer_lost(node);
         if lane == Lane::Requests {
             self.inputs.push_back(ShardInput::PeerLost(node));
         }

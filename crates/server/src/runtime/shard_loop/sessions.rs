@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_cluster::{DEFAULT_PAIR_BYTES, Now, View};
-use kvorum_frontend::{Activity, Part, RefusalKind, Reply, ReplySink, RequestKind, Wait};
+use kvorum_frontend::{
+    Activity, KeySample, Part, RefusalKind, Reply, ReplySink, RequestKind, Right, Wait,
+};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, RequestError,
@@ -21,7 +23,7 @@ use tokio::sync::oneshot;
 
 use super::ShardLoop;
 use super::counting::Counting;
-use super::hot_keys::{KeySampler, Sampled};
+use super::hot_keys::{Access, KeySampler, Sampled};
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 use crate::runtime::usage::{Client, Port, Recorder, Started};
@@ -61,6 +63,10 @@ pub(crate) struct CallReply {
 pub(crate) struct Ticket {
     from: ClientRef,
     reserved_at: Duration,
+    /// When the request has reached the node, as far as that is known.
+    arrived: Duration,
+    /// Whether its protocol samples its keys.
+    pub(crate) are_keys_reported: bool,
 }
 
 /// The receiver of a session's replies.
@@ -356,7 +362,8 @@ impl ShardLoop {
             // Its reply may be large, and cannot be rejected later.
             RequestError::new(FailureKind::Overloaded, UNREAD)
         } else {
-            return Some(Ticket { from, reserved_at: now });
+            let arrived = counted.map_or(now, |started| started.at);
+            return Some(Ticket { from, reserved_at: now, arrived, are_keys_reported: false });
         };
         self.reply(from, ClientResponse::Failed(rejection));
         None
@@ -371,8 +378,9 @@ impl ShardLoop {
         view: &View,
         now: Now,
     ) {
-        if let Some(sampled) =
-            self.sessions.keys.sample(&request, now.elapsed, || request.partition(view))
+        self.sessions.keys.sample_partition(&request, now.elapsed, || request.partition(view));
+        if !ticket.are_keys_reported
+            && let Some(sampled) = self.sessions.keys.sample(&request, now.elapsed)
             && let Some(pending) = self.sessions.pending(&ticket)
         {
             pending.sampled = Some(sampled);
@@ -380,8 +388,28 @@ impl ShardLoop {
         self.start_unsampled(ticket, request, deadline, view, now);
     }
 
-    pub(crate) fn sample_part(&mut self, part: Part<'_>, now: Duration) {
-        self.sessions.keys.sample_part(part, now, self.shard.view());
+    /// Samples one client's share of a combined request, and counts it at once.
+    pub(crate) fn sample_part(&mut self, part: Part<'_>, are_keys_reported: bool, now: Duration) {
+        let keys = &mut self.sessions.keys;
+        if !keys.draw.draws() {
+            return;
+        }
+        let Part { keyspace, key, right, bytes, .. } = part;
+        if let Some(partition) = self.shard.view().partition_in(keyspace, key) {
+            keys.partitions.at(now).record((keyspace, partition), 0, || ());
+        }
+        if !are_keys_reported {
+            keys.record(Access { keyspace, key, is_write: right == Right::Write, bytes }, now);
+        }
+    }
+
+    /// Counts a key that a protocol has sampled.
+    pub(crate) fn count_key(&mut self, sample: KeySample<'_>) {
+        let KeySample { keyspace, key, is_write, bytes } = sample;
+        if let Some(keyspace) = self.keyspace_id(keyspace) {
+            let now = self.clock().elapsed();
+            self.sessions.keys.record(Access { keyspace, key, is_write, bytes }, now);
+        }
     }
 
     pub(crate) fn start_unsampled(
@@ -398,7 +426,8 @@ impl ShardLoop {
         {
             pending.placement = placement;
         }
-        let Ticket { from, reserved_at } = ticket;
+        let Ticket { from, reserved_at, arrived, .. } = ticket;
+        self.count_queueing(now.elapsed.saturating_sub(arrived));
         self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));
         // With one shard, hashing the key here would be wasted.
         let has_choice = self.shared.mailboxes.len() > 1;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kvorum_cluster::Catalog;
 use kvorum_frontend::Operation;
 use kvorum_record::KeyspaceId;
-use kvorum_stats::Histogram;
+use kvorum_stats::{Distribution, Histogram};
 
 use super::Counts;
 
@@ -19,9 +19,15 @@ pub(super) const OTHER: &str = "other";
 #[derive(Default)]
 pub(super) struct Tally {
     /// `None` stands for the keyspaces that do not exist.
-    pub(super) requests: BTreeMap<Option<KeyspaceId>, Counts>,
-    pub(super) latency: [Histogram; Operation::ALL.len()],
+    pub(super) requests: BTreeMap<Option<KeyspaceId>, KeyspaceTally>,
     pub(super) slow: u64,
+}
+
+#[derive(Default)]
+pub(super) struct KeyspaceTally {
+    pub(super) counts: Counts,
+    /// Indexed by [`Operation`].
+    pub(super) latency: [Option<Box<Histogram>>; Operation::ALL.len()],
 }
 
 #[derive(Default)]
@@ -29,6 +35,8 @@ pub(super) struct Ledger {
     pub(super) requests: BTreeMap<String, Counts>,
     pub(super) latency: [Histogram; Operation::ALL.len()],
     pub(super) slow: u64,
+    /// The latencies by label that have not been taken yet.
+    pub(super) untaken: BTreeMap<(String, Operation), Distribution>,
     /// Keyspaces that a shard has learnt of just before the catalog was published to others.
     early: BTreeMap<KeyspaceId, Counts>,
 }
@@ -53,10 +61,16 @@ impl Ledger {
     }
 
     pub(super) fn add(&mut self, tally: Tally, catalog: &Catalog) {
-        for (id, counts) in &tally.requests {
-            self.counts_of(*id, catalog).merge(counts);
+        for (id, KeyspaceTally { counts, latency }) in tally.requests {
+            self.counts_of(id, catalog).merge(&counts);
+            let label = self.label_of(id, catalog);
+            for (operation, latency) in Operation::ALL.into_iter().zip(latency) {
+                let Some(latency) = latency else { continue };
+                self.latency[operation as usize].merge(&latency);
+                let untaken = self.untaken.entry((label.to_owned(), operation)).or_default();
+                untaken.merge(&latency.buckets().collect());
+            }
         }
-        self.latency.iter_mut().zip(&tally.latency).for_each(|(all, more)| all.merge(more));
         self.slow += tally.slow;
     }
 
@@ -64,8 +78,11 @@ impl Ledger {
         if let Some(id) = id.filter(|id| id.0 >= catalog.next_id()) {
             return self.early.entry(id).or_default();
         }
+        self.requests.entry(self.label_of(id, catalog).to_owned()).or_default()
+    }
+
+    fn label_of<'a>(&self, id: Option<KeyspaceId>, catalog: &'a Catalog) -> &'a str {
         let name = id.and_then(|id| catalog.by_id(id)).map(|keyspace| &*keyspace.name);
-        let label = name.filter(|name| self.requests.contains_key(*name)).unwrap_or(OTHER);
-        self.requests.entry(label.to_owned()).or_default()
+        name.filter(|name| self.requests.contains_key(*name)).unwrap_or(OTHER)
     }
 }

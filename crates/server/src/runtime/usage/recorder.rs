@@ -39,7 +39,7 @@ pub(crate) struct Started {
     pub(crate) operation: Operation,
     /// `None` if the request names no existing keyspace.
     pub(crate) keyspace: Option<KeyspaceId>,
-    /// On the clock used for deadlines.
+    /// When it has reached the node, on the clock used for deadlines.
     pub(crate) at: Duration,
 }
 
@@ -99,8 +99,9 @@ impl Recorder {
         let mut tally = lock(&self.thread.tally);
         self.ended.retain(|(Started { operation, keyspace, at }, outcome, _)| {
             let duration = now.saturating_sub(*at);
-            tally.requests.entry(*keyspace).or_default().add(*operation, *outcome);
-            tally.latency[*operation as usize].record(duration);
+            let of_keyspace = tally.requests.entry(*keyspace).or_default();
+            of_keyspace.counts.add(*operation, *outcome);
+            of_keyspace.latency[*operation as usize].get_or_insert_default().record(duration);
             duration >= threshold
         });
         tally.slow += self.ended.len() as u64;

@@ -184,6 +184,7 @@ pub(crate) fn start_monitor(
         big_keys: Arc::clone(&parts.big_keys),
         metrics_text: Box::new(move || metrics.text(Format::Prometheus)),
         memory_budget: config.memory,
+        engine: Arc::clone(&parts.store.engine),
         shards: Arc::clone(&parts.shard_stats),
         usage: Arc::clone(&parts.usage),
         disk_usage: Arc::clone(&parts.disk_usage),

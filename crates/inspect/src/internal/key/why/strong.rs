@@ -6,6 +6,9 @@ use kvorum_client::{Why, WhyVersion};
 
 use super::{agreement, clock, heading, holds};
 
+/// The removal of a key whose delete the journal no longer has.
+const UNKNOWN: &str = "unknown";
+
 pub(super) fn text(report: &Why, unix_ms: u64) -> String {
     let mut table = Table::new([
         ("REPLICA", Align::Left),
@@ -28,8 +31,16 @@ pub(super) fn text(report: &Why, unix_ms: u64) -> String {
         if let Some(length) = report.lengths.get(&replica.name) {
             content = format!("{content}, length {length}");
         }
+        let removal = report.removals.get(&replica.name).map(String::as_str);
+        if let Some(cause) = removal.filter(|removal| !["deleted", UNKNOWN].contains(removal)) {
+            content = format!("{content}, {}", one_line(cause));
+        }
         let bytes = report.paged_bytes.get(&replica.name).or(version.map(|version| &version.bytes));
-        let cell = |show: fn(&WhyVersion) -> String| Cell::from(version.map_or_default(show));
+        // A time that is only a bound would send the operator to the wrong lines of the audit log.
+        let cell = |show: fn(&WhyVersion) -> String| match removal {
+            Some(UNKNOWN) => Cell::from(UNKNOWN),
+            _ => Cell::from(version.map_or_default(show)),
+        };
         let ballot = report.ballots.get(&replica.name);
         table.row([
             Cell::from(&replica.name),
@@ -41,7 +52,20 @@ pub(super) fn text(report: &Why, unix_ms: u64) -> String {
         ]);
     }
     let agreements: String = report.agreements.iter().map(agreement).collect();
-    format!("{}\n{}{}{agreements}", heading(report), table.render(false), verdict(report))
+    let notes = verdict(report) + &latest_delete(report);
+    format!("{}\n{}{notes}{agreements}", heading(report), table.render(false))
+}
+
+/// Says by when the key was deleted, if no replica shows the exact time.
+fn latest_delete(report: &Why) -> String {
+    if report.removals.values().any(|removal| removal != UNKNOWN) {
+        return String::new();
+    }
+    let bounded = report.replicas.iter().filter(|it| report.removals.contains_key(&it.name));
+    let times = bounded.flat_map(|replica| &replica.versions).map(|version| version.timestamp);
+    times.max_by_key(|time| time.0).map_or_default(|time| {
+        format!("deleted no later than {} UTC; the journal cannot tell when\n", clock(time))
+    })
 }
 
 /// Says which replicas have the record with the highest ballot.

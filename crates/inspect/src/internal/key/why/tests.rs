@@ -141,3 +141,15 @@ fn json_has_versions_contexts_and_hints() {
         (&serde_json::json!(["n3", "n4"]), &2.into())
     );
 }
+
+#[test]
+fn the_time_of_a_tombstone_is_only_a_bound_once_its_journal_lacks_the_delete() {
+    let mut why = why();
+    why.mode = "strong".into();
+    why.replicas.truncate(1);
+    why.replicas[0].versions.truncate(1);
+    why.removals.insert(why.replicas[0].name.clone(), "unknown".into());
+    let text = screen(&why, 0);
+    assert_eq!(text.matches("1970").count(), 1, "{text}");
+    assert!(text.contains("\ndeleted no later than 1970-01-01 00:00:00.007 UTC"), "{text}");
+}

@@ -58,7 +58,7 @@ impl v1::backup_server::Backup for AdminService {
             added: texts(import.added()),
             replaced: texts(import.replaced()),
             kept: texts(import.kept()),
-            audited: texts(import.audited()),
+            audited: [texts(import.audited()), texts(import.audited_writes())].concat(),
             restores_anonymous: import.restores_anonymous(),
             requires_tls: import.requires_tls(),
             lacks_tls,

@@ -7,6 +7,7 @@ use tonic::{Request, Response, Status};
 
 use super::AdminService;
 use crate::codec::monitor::{causes, non_empty};
+use crate::report::Selection;
 
 /// These fit into the 4 MiB that gRPC clients accept by default.
 const DEFAULT_CONNECTIONS: usize = 1000;
@@ -19,6 +20,18 @@ impl v1::monitor_server::Monitor for AdminService {
     ) -> Result<Response<v1::StatsResponse>, Status> {
         let history = Duration::from_secs(request.get_ref().history_seconds.into());
         Ok(Response::new(self.admin(&request).stats(history).await?.into()))
+    }
+
+    async fn latency(
+        &self,
+        request: Request<v1::LatencyRequest>,
+    ) -> Result<Response<v1::LatencyResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::LatencyRequest { history_seconds, keyspace, operation } = request.into_inner();
+        let history = Duration::from_secs(history_seconds.into());
+        let selection =
+            Selection { keyspace: non_empty(keyspace), operation: non_empty(operation) };
+        Ok(Response::new(admin.latencies(history, selection).await?.into()))
     }
 
     async fn hot_keys(

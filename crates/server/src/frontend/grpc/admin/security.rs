@@ -132,6 +132,15 @@ impl v1::security_server::Security for AdminService {
         apply(&admin, change, None, request.timeout_ms).await
     }
 
+    async fn audit_writes(
+        &self,
+        request: Request<v1::AuditWritesRequest>,
+    ) -> Reply<v1::SecurityChangeResponse> {
+        let (admin, request) = (self.admin(&request), request.into_inner());
+        let keyspaces = request.keyspaces.parse().map_err(AdminError::from)?;
+        apply(&admin, Change::AuditWrites { keyspaces }, None, request.timeout_ms).await
+    }
+
     async fn require(
         &self,
         request: Request<v1::RequireRequest>,

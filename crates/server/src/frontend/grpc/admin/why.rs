@@ -1,6 +1,7 @@
 //! `Admin.Why` in protobuf: each replica's record of a key, and the hints for it.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use kvorum_cluster::View;
 use kvorum_node::strong::{Ballot, ROOT_TAG};
@@ -12,15 +13,19 @@ use kvorum_wire::v1;
 
 use super::maintenance::agreements_to_wire;
 use super::{place, timeout};
-use crate::api::admin::{Admin, AdminError, layout_of};
+use crate::api::admin::{Admin, AdminError, Removal, layout_of};
 
 pub(crate) async fn why(
     admin: &Admin,
     request: v1::WhyRequest,
 ) -> Result<v1::WhyResponse, AdminError> {
     let v1::WhyRequest { keyspace, key, timeout_ms } = request;
+    let ends = Instant::now() + timeout(timeout_ms);
     let (explanation, agreements, mode) =
         admin.explain(keyspace.clone(), key.clone(), timeout(timeout_ms)).await?;
+    // The response is of use without the exact time, so the search must not make it too late.
+    let patience = ends.saturating_duration_since(Instant::now()) / 2;
+    let removal = admin.removal(&keyspace, key.clone(), &explanation, patience).await?;
     let view = &*admin.view();
     let place = place(admin, layout_of(view)?, &keyspace, &key);
     let partition = admin.partition_of(layout_of(view)?, &keyspace, &key);
@@ -36,6 +41,7 @@ pub(crate) async fn why(
         view,
         partition,
         now: admin.unix_ms(),
+        removal,
         incarnations: view.members.values().map(|member| (member.actor, &*member.name)).collect(),
     };
     Ok(v1::WhyResponse {
@@ -64,6 +70,7 @@ struct Names<'a> {
     partition: PartitionId,
     /// Milliseconds since the Unix epoch.
     now: u64,
+    removal: Removal,
     incarnations: BTreeMap<ActorId, &'a str>,
 }
 
@@ -83,7 +90,7 @@ impl Names<'_> {
 
     fn version(&self, version: Outline) -> v1::WhyVersion {
         let Outline { dot, bytes, expires_at_ms } = version;
-        v1::WhyVersion {
+        let mut shown = v1::WhyVersion {
             actor: dot.actor.0,
             timestamp: dot.time.to_bits(),
             node: self.node(dot.actor),
@@ -91,7 +98,24 @@ impl Names<'_> {
             expires_at: expires_at_ms,
             expired: version.is_expired(self.now),
             bytes: bytes.unwrap_or(0),
+            ..Default::default()
+        };
+        match &self.removal {
+            _ if !shown.tombstone => {}
+            Removal::AsStored => {}
+            // A replica that is behind may have the tombstone of an earlier delete.
+            Removal::Found(event) if event.version <= shown.timestamp => {
+                shown.timestamp = event.version;
+                shown.removal = match (event.is_eviction, event.is_expiry) {
+                    (true, _) => "evicted",
+                    (false, true) => "expired",
+                    (false, false) => "deleted",
+                }
+                .to_owned();
+            }
+            Removal::Found(_) | Removal::Unknown => shown.timestamp_is_bound = true,
         }
+        shown
     }
 
     fn hint(&self, (holder, hint): (NodeId, KeptHint)) -> v1::WhyHint {

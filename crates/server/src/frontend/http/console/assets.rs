@@ -29,6 +29,7 @@ const FILES: &[(&str, &[u8])] = embed![
     "index.html",
     "key.js",
     "keyspaces.js",
+    "latency.js",
     "listing.js",
     "login.js",
     "main.js",

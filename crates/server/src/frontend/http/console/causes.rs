@@ -1,6 +1,8 @@
-//! `api/hotkeys`, `api/bigkeys`, `api/clients` and `api/disk`, in the JSON of `kvorum-monitor`.
-//! A name that the visitor may not see is `null`. The console's mode can hide more than the
-//! visitor's rights do, so the names are checked again here.
+//! `api/latency`, `api/hotkeys`, `api/bigkeys`, `api/clients` and `api/disk`, in the JSON of
+//! `kvorum-monitor`. A name that the visitor may not see is `null`. The console's mode can hide
+//! more than the visitor's rights do, so the names are checked again here.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_monitor::{BigKeys, Clients};
@@ -11,8 +13,18 @@ use super::query::Query;
 use super::render;
 use super::shards::Shards;
 use crate::api::admin::Viewer;
+use crate::report::Selection;
 
 const MAX_CONNECTIONS: usize = 200;
+const DEFAULT_RANGE_SECONDS: u64 = 120;
+
+pub(super) async fn latency(viewer: &Viewer, query: Query<'_>) -> Result<Bytes, ApiError> {
+    let range = Duration::from_secs(query.parse("range")?.unwrap_or(DEFAULT_RANGE_SECONDS));
+    let selection =
+        Selection { keyspace: query.parse("keyspace")?, operation: query.parse("operation")? };
+    let latencies = viewer.admin().latencies(range, selection).await?;
+    render(move || json!(latencies)).await
+}
 
 pub(super) async fn hot_keys(viewer: &Viewer) -> Result<Bytes, ApiError> {
     let mut hot = viewer.admin().hot_keys().await?;

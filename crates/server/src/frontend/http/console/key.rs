@@ -151,6 +151,7 @@ fn versions(versions: &[v1::WhyVersion]) -> Value {
             "at_ms": Timestamp::from_bits(version.timestamp).millis(),
             "node": non_empty(&version.node),
             "tombstone": version.tombstone,
+            "timestamp_is_bound": version.timestamp_is_bound,
             "expired": version.expired,
             "expires_at_ms": version.expires_at,
             "bytes": version.bytes,

@@ -124,5 +124,6 @@ fn policy(policy: &Policy) -> v1::SecurityPolicy {
         clients_need_tls: policy.clients_need_tls(),
         peers_need_tls: policy.peers_need_tls(),
         audited_keyspaces: policy.audited().iter().map(ToString::to_string).collect(),
+        audited_writes: policy.audited_writes().iter().map(ToString::to_string).collect(),
     }
 }
