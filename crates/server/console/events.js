@@ -33,7 +33,8 @@ export const events = { path: "events", title: "Events", view };
 
 /** The events of the cluster, the newest first. */
 export function latestEvents() {
-  return state.cluster.stats.events.toReversed();
+  // A node notes the changes of members a moment after those of its view.
+  return state.cluster.stats.events.toSorted((a, b) => a.at - b.at).reverse();
 }
 
 /** The subject of an event, unless that is a keyspace. */

@@ -90,7 +90,7 @@ function ago(ms) {
   return ms == null ? UNKNOWN : `${duration(ms)} ago`;
 }
 
-function commands({ name, partitions, weight, state: memberState }, isLost) {
+function commands({ name, dc, partitions, weight, state: memberState }, isLost) {
   if (isLost) {
     return [
       ["Restart it, and wait until it has caught up", kvctl("health --wait 10m")],
@@ -101,8 +101,13 @@ function commands({ name, partitions, weight, state: memberState }, isLost) {
   if (partitions === 0 && memberState !== "joining") {
     return [["Add it to the layout", kvctl("node add --wait", [name])]];
   }
+  const share =
+    ["Change its share of the data", kvctl(`node set --weight ${Number(weight) + 1}`, [name])];
+  // A decommission is refused unless other nodes of its data centre can take its replicas.
+  const local = state.cluster.members.filter((it) => it.dc === dc && it.partitions > 0);
+  if (local.every((it) => it.partitions === state.cluster.partitions)) return [share];
   return [
-    ["Change its share of the data", kvctl(`node set --weight ${Number(weight) + 1}`, [name])],
+    share,
     ["Preview a decommission", kvctl("layout plan leave", [name])],
     ["Decommission it", kvctl("node leave --wait", [name])],
   ];
