@@ -26,6 +26,7 @@ pub struct ApiRequest {
     pub timeout: Duration,
     pub operation: ClientOperation,
     pub anchor: Option<ClientAnchor>,
+    pub issue: Option<kvorum_node::Issue>,
     /// Whether it is background work, which waits for spare capacity.
     pub is_bulk: bool,
     /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
@@ -63,6 +64,7 @@ impl ApiRequest {
             timeout,
             operation,
             anchor: None,
+            issue: None,
             is_bulk: false,
             any_placement: false,
             is_partitionwise: false,

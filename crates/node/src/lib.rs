@@ -31,7 +31,7 @@ pub use op::Op;
 pub use phases::{Phases, RequestPhase, Spread};
 pub use request::{
     Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, Copied, Explanation,
-    FailureKind, Holding, KeptHint, RangeRead, Replicas, RequestError,
+    FailureKind, Holding, Issue, KeptHint, RangeRead, Replicas, RequestError,
 };
 pub use shard::{
     BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant,

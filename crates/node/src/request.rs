@@ -26,6 +26,8 @@ pub struct ClientRequest {
     pub operation: ClientOperation,
     /// Whether the request is background work, which waits for capacity that others leave free.
     pub is_bulk: bool,
+    /// For a retry outside strong keyspaces: the origin of its id, if a node has issued that.
+    pub issue: Option<Box<Issue>>,
     pub(crate) anchor: Option<Anchor>,
 }
 
@@ -33,7 +35,7 @@ impl ClientRequest {
     /// Creates a request.
     #[must_use]
     pub fn new(keyspace: KeyspaceId, timeout: Duration, operation: ClientOperation) -> Self {
-        Self { keyspace, timeout, operation, is_bulk: false, anchor: None }
+        Self { keyspace, timeout, operation, is_bulk: false, issue: None, anchor: None }
     }
 
     /// The request's partition; `None` without a layout, or for a range that crosses groups.
@@ -79,6 +81,16 @@ pub struct Attempt {
     /// The [`actor`](crate::ShardConfig::actor) of the process that received all earlier attempts,
     /// if there was only one. If that process never started the write, no node did.
     pub first_asked: Option<ActorId>,
+}
+
+/// The origin of an [`Attempt::id`] that a node has issued before any request had it. Only the
+/// issuing process starts such a write, and other nodes take the request there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Issue {
+    /// The [`actor`](crate::ShardConfig::actor) of that process.
+    pub process: ActorId,
+    /// When it issued the id, in milliseconds on its own monotonic clock.
+    pub at_ms: u64,
 }
 
 /// Makes a write idempotent across nodes: writes with the same value, expiry time and `Copied`

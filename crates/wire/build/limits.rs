@@ -37,6 +37,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("TransactRequest.conditions", 1 << 16),
     ("TransactRequest.then", 1 << 16),
     ("TransactRequest.otherwise", 1 << 16),
+    ("VersionList.versions", 1 << 21),
     ("StagedPages.pages", 1 << 16),
     ("WatchCursor.positions", 1 << 16),
     ("JournalAccess.get", 1 << 10),

@@ -632,6 +632,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
         v1::PutRequest { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
     let forward = |operation| {
         Message::Forward(Box::new(v1::Forward {
+            issue: None,
             keyspace: 9,
             timeout_ms: u32::MAX,
             request: Some(v1::Request { id: 1, operation }),

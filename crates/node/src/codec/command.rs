@@ -197,6 +197,10 @@ fn condition_to_wire(condition: Condition) -> v1::update::Condition {
         Condition::Absent => Wire::IfAbsent(v1::Nothing {}),
         Condition::Value(value) => Wire::IfValue(value),
         Condition::Version(version) => Wire::IfVersion(version),
+        Condition::VersionIn(list) => Wire::IfVersionIn(v1::VersionList { versions: list.into() }),
+        Condition::VersionNotIn(list) => {
+            Wire::IfVersionNotIn(v1::VersionList { versions: list.into() })
+        }
     }
 }
 
@@ -207,5 +211,7 @@ fn condition_from_wire(condition: v1::update::Condition) -> Condition {
         Wire::IfAbsent(_) => Condition::Absent,
         Wire::IfValue(value) => Condition::Value(value),
         Wire::IfVersion(version) => Condition::Version(version),
+        Wire::IfVersionIn(list) => Condition::VersionIn(list.versions.into()),
+        Wire::IfVersionNotIn(list) => Condition::VersionNotIn(list.versions.into()),
     }
 }

@@ -11,13 +11,14 @@ use super::client::{
     get_from_wire, level_to_wire, put_from_wire, replicas_from_wire, replicas_to_wire,
 };
 use super::{BadFrame, command, required};
-use crate::{ClientOperation, ClientRequest, ClientResponse, Copied};
+use crate::{ClientOperation, ClientRequest, ClientResponse, Copied, Issue};
 
 pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
     use v1::request::Operation as Wire;
     let keyspace = request.keyspace.0;
     let timeout_ms = u32::try_from(request.timeout.as_millis()).unwrap_or(u32::MAX);
     let is_bulk = request.is_bulk;
+    let issue = request.issue.map(|it| v1::IdIssue { process: it.process.0, at_ms: it.at_ms });
     let level = |level: Option<kvorum_quorum::Level>| level.map(level_to_wire);
     let operation = match request.operation {
         ClientOperation::Get { key, level: r, consistency } => {
@@ -68,7 +69,7 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
         }
     };
     let request = Some(v1::Request { id: 0, operation: Some(operation) });
-    frame::Message::Forward(Box::new(v1::Forward { keyspace, timeout_ms, request, is_bulk }))
+    frame::Message::Forward(Box::new(v1::Forward { keyspace, timeout_ms, request, is_bulk, issue }))
 }
 
 pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, BadFrame> {
@@ -85,7 +86,9 @@ pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, B
     };
     let timeout = Duration::from_millis(forward.timeout_ms.into());
     let request = ClientRequest::new(KeyspaceId(forward.keyspace), timeout, operation);
-    Ok(ClientRequest { is_bulk: forward.is_bulk, ..request })
+    let issue =
+        forward.issue.map(|it| Box::new(Issue { process: ActorId(it.process), at_ms: it.at_ms }));
+    Ok(ClientRequest { is_bulk: forward.is_bulk, issue, ..request })
 }
 
 /// Unlike a response to a client, this one carries the record in its stored form.

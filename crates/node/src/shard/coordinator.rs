@@ -5,6 +5,7 @@ pub(crate) mod copier;
 mod fallbacks;
 mod forward;
 mod get;
+mod issuer;
 mod pages;
 mod preference;
 mod put;
@@ -115,9 +116,33 @@ pub(crate) fn start_request(
     deadline: Duration,
     spread: usize,
 ) -> Started {
+    let actor = env.cx.config().actor;
+    let now = env.cx.now().elapsed;
+    // A write with an issued id applies at most once, because only one shard of one process ever
+    // turns it into a first attempt, and that shard remembers doing so. Everywhere else it stays a
+    // retry, which can only confirm it. So it does not matter how often the request is copied or
+    // forwarded, or how late a copy arrives.
+    let issue = request.issue.take().map(|boxed| *boxed);
     if let Some(attempt) = request.operation.attempt_mut() {
-        let actor = env.cx.config().actor;
-        env.state.started_writes.recognise(attempt, actor, env.cx.now().elapsed);
+        env.state.started_writes.recognise(attempt, actor, now);
+        if let Some(issue) = issue
+            && issue.process == actor
+            && env.cx.owns(partition)
+        {
+            let issued = Duration::from_millis(issue.at_ms);
+            env.state.started_writes.recognise_issued(attempt, issued, now);
+            request.issue = Some(Box::new(issue));
+        }
+    }
+    if let Some(issue) = issue
+        && issue.process != actor
+        && !matches!(origin, Origin::Peer(_))
+        && request.operation.attempt().is_some_and(|it| it.retried_after_ms.is_some())
+        && let Some(node) = issuer::find(env.cx.view(), issue.process)
+    {
+        request.issue = Some(Box::new(issue));
+        let address = (node, env.cx.view().row_version(partition));
+        return Ok(Box::new(issuer::AskIssuer::new(origin, address, request, deadline)));
     }
     let view = Arc::clone(env.cx.view());
     let preference = Preference::new(view, partition, spread, |node| env.cx.is_late(node));

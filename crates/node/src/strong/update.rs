@@ -73,6 +73,10 @@ pub enum Condition {
     Value(Bytes),
     /// The key has this version. That of an absent key is 0.
     Version(u64),
+    /// The key has one of these versions. This and the next need peer protocol 16.
+    VersionIn(Box<[u64]>),
+    /// The key has none of these versions.
+    VersionNotIn(Box<[u64]>),
 }
 
 /// When a value expires, by the leader's clock.
@@ -150,8 +154,11 @@ impl Update {
     #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let expected =
-            |it: &Condition| if let Condition::Value(value) = it { value.len() } else { 0 };
+        let expected = |condition: &Condition| match condition {
+            Condition::Value(value) => value.len(),
+            Condition::VersionIn(list) | Condition::VersionNotIn(list) => size_of_val(&**list),
+            Condition::Always | Condition::Absent | Condition::Version(_) => 0,
+        };
         match self {
             Self::Set { condition, value, .. } | Self::SetTyped { condition, value, .. } => {
                 expected(condition) + value.len()
@@ -198,13 +205,16 @@ impl Update {
 
 impl Condition {
     pub(super) fn holds(&self, current: Option<(&Entry, u64)>) -> bool {
+        let version = current.map_or(0, |(_, version)| version);
         match self {
             Self::Always => true,
             Self::Absent => current.is_none(),
             Self::Value(value) => {
                 current.is_some_and(|(it, _)| it.tag == PLAIN && it.value == value)
             }
-            Self::Version(version) => current.map_or(0, |(_, it)| it) == *version,
+            Self::Version(expected) => version == *expected,
+            Self::VersionIn(list) => list.contains(&version),
+            Self::VersionNotIn(list) => !list.contains(&version),
         }
     }
 }

@@ -103,6 +103,7 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
     }
     let mut resolved = ClientRequest::new(keyspace, request.timeout, operation);
     resolved.is_bulk = request.is_bulk;
+    resolved.issue = request.issue.filter(|_| !view.catalog.is_strong(keyspace)).map(Box::new);
     if let Some(anchor) = request.anchor {
         anchor.attach(&mut resolved, view);
     }

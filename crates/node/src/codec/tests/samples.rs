@@ -49,8 +49,10 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         Level::EachQuorum,
         Level::Number(NonZeroU8::MIN),
     ]));
+    let issue = draws.optional().map(|at_ms| crate::Issue { process: ActorId(3), at_ms });
     let request = |operation| {
-        Box::new(ClientRequest::new(KeyspaceId(1), Duration::from_millis(1500), operation))
+        let request = ClientRequest::new(KeyspaceId(1), Duration::from_millis(1500), operation);
+        Box::new(ClientRequest { issue: issue.map(Box::new), ..request })
     };
     let bytes = Bytes::from_static;
     let replicas = draws.replicas();
@@ -370,6 +372,8 @@ fn commands(draws: &mut Draws, proposal: Ballot) -> Vec<Command> {
         Condition::Absent,
         Condition::Value(draws.bytes()),
         Condition::Version(draws.number()),
+        Condition::VersionIn([].into()),
+        Condition::VersionNotIn([0, draws.number()].into()),
     ];
     let expiries = [Expiry::Ttl(draws.optional()), Expiry::At(draws.number())];
     let expiry = draws.pick(&expiries);

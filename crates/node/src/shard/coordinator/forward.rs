@@ -1,6 +1,7 @@
 //! Forwarding: a node that is not a replica of the key forwards the request to a replica, for at
-//! most one hop. If no replica is reachable and the request is `sloppy`, the node coordinates
-//! it itself with a sloppy quorum. A read whose response is overdue goes to the next replica too.
+//! most one hop, not counting one to the issuer of its id. If no replica is reachable and the
+//! request is `sloppy`, the node coordinates it itself with a sloppy quorum. A read whose response
+//! is overdue goes to the next replica too.
 
 use core::time::Duration;
 
@@ -147,8 +148,8 @@ impl Forward {
         let left = self.deadline.saturating_sub(cx.now().elapsed);
         let (node, row) = self.preference.address(asked);
         let travel = cx.view().round_trip(node).min(left / 2);
-        let request =
-            ClientRequest { timeout: shorten_timeout(left - travel), ..self.request.clone() };
+        let timeout = shorten_timeout(left - travel);
+        let request = ClientRequest { timeout, issue: None, ..self.request.clone() };
         // A bulk request waits for slots there, which says nothing about that node's health.
         let patience = match self.request.is_bulk {
             true => Duration::MAX,
@@ -214,7 +215,8 @@ impl Forward {
 impl InFlight<Coordinator> for Forward {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        if let Origin::Peer(_) = self.origin {
+        // A peer has sent a request with an `Issue` here for its id, and not for its key.
+        if matches!(self.origin, Origin::Peer(_)) && self.request.issue.is_none() {
             let why = format!("{} holds no replica of that key. Try again", env.cx.my_name());
             return self.fail(env.cx, FailureKind::Rejected, why);
         }
@@ -231,7 +233,8 @@ impl InFlight<Coordinator> for Forward {
             return self.stay(env, why);
         }
         let attempt = self.request.operation.attempt();
-        if let Err(failure) = env.state.started_writes.start(attempt, env.cx.now().elapsed) {
+        let now = env.cx.now().elapsed;
+        if let Err(failure) = env.state.started_writes.start(attempt, now, now) {
             return self.respond(env.cx, ClientResponse::Failed(failure));
         }
         self.send(env.cx, 0);

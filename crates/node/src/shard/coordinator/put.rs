@@ -219,7 +219,9 @@ impl Put {
                     return self.reject(env.cx, format!("cannot write: this node's clock: {why}"));
                 }
             };
-        if let Err(failure) = env.state.started_writes.start(self.intent.attempt, now.elapsed) {
+        let attempt = self.intent.attempt;
+        if let Err(failure) = env.state.started_writes.start(attempt, self.started_at, now.elapsed)
+        {
             return self.abort(env.cx, failure);
         }
         let since_left = env.state.left.get(&partition).copied();

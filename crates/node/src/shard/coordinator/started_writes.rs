@@ -25,6 +25,8 @@ pub(crate) struct StartedWrites {
     numbered: u64,
     /// All writes started here after this time are still recorded.
     complete_since: Duration,
+    /// When the newest of the evicted writes was started.
+    evicted_until: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -36,21 +38,27 @@ struct Entry {
 
 impl StartedWrites {
     /// Claims the write's id before it is started or forwarded, so that no other request can start
-    /// it.
+    /// it. The request was found to be a first attempt at `admitted`.
     ///
     /// # Errors
-    /// Another request has already claimed the id.
+    /// Another request has already claimed the id, or may have.
     pub(crate) fn start(
         &mut self,
         attempt: Option<Attempt>,
+        admitted: Duration,
         now: Duration,
     ) -> Result<(), RequestError> {
-        match attempt {
-            Some(Attempt { id, retried_after_ms: None, .. }) if !self.note(id, now) => {
-                Err(RequestError::new(FailureKind::Indeterminate, DUPLICATE_REQUEST.to_owned()))
-            }
-            _ => Ok(()),
+        let Some(Attempt { id, retried_after_ms: None, .. }) = attempt else { return Ok(()) };
+        // While this request waited for its pre-read, a copy may have started the write, and its
+        // id may have been evicted already.
+        let may_be_forgotten = admitted < now && self.evicted_until >= Some(admitted);
+        if may_be_forgotten || !self.note(id, now) {
+            return Err(RequestError::new(
+                FailureKind::Indeterminate,
+                DUPLICATE_REQUEST.to_owned(),
+            ));
         }
+        Ok(())
     }
 
     /// Releases the id of a write that certainly had no effect, so that another request may start
@@ -68,6 +76,18 @@ impl StartedWrites {
         let Some(age_ms) = attempt.retried_after_ms.filter(|_| asked == Some(me)) else { return };
         let age = Duration::from_millis(age_ms).saturating_add(AGE_SLACK);
         if now.checked_sub(age).is_some_and(|since| self.certainly_not(attempt.id, since)) {
+            attempt.retried_after_ms = None;
+        }
+    }
+
+    /// Turns a retry into a first attempt if this process has never started the write, whose id it
+    /// has issued at `issued`.
+    ///
+    /// No duration is assumed here: all times are from this process's monotonic clock. The write
+    /// is started at `now` or later, so evicting its id raises `complete_since` to at least
+    /// `issued`, and the id is never recognised again.
+    pub(crate) fn recognise_issued(&self, attempt: &mut Attempt, issued: Duration, now: Duration) {
+        if issued <= now && self.certainly_not(attempt.id, issued) {
             attempt.retried_after_ms = None;
         }
     }
@@ -90,6 +110,7 @@ impl StartedWrites {
             if self.noted.get(&id) == Some(&number) {
                 self.noted.remove(&id);
                 self.complete_since = self.complete_since.max(at);
+                self.evicted_until = Some(at);
             }
         }
         true
@@ -121,6 +142,24 @@ mod tests {
         assert!(!started.certainly_not(1, at(3)) && started.certainly_not(2, at(3)));
         started.undo(first(1));
         assert!(started.certainly_not(1, at(3)) && started.note(1, at(4)));
+    }
+
+    #[test]
+    fn an_issued_id_starts_once_even_after_it_was_evicted() {
+        let is_recognised = |started: &StartedWrites, id, issued, now| {
+            let mut attempt = Attempt { id, retried_after_ms: Some(0), first_asked: None };
+            started.recognise_issued(&mut attempt, at(issued), at(now));
+            attempt.retried_after_ms.is_none()
+        };
+        let mut started = StartedWrites::default();
+        assert!(is_recognised(&started, 0, 2, 2) && !is_recognised(&started, 0, 3, 2));
+        assert!(started.start(first(0), at(2), at(2)).is_ok());
+        assert!(!is_recognised(&started, 0, 2, 3));
+        for id in 1..=MAX_IDS as u64 {
+            assert!(started.note(id, at(3)));
+        }
+        assert!(!is_recognised(&started, 0, 2, 4) && is_recognised(&started, u64::MAX, 3, 4));
+        assert!(started.start(first(0), at(2), at(4)).is_err(), "a copy with a slow pre-read");
     }
 
     #[test]

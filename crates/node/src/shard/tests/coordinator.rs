@@ -8,6 +8,7 @@ mod data_centres;
 mod defaults;
 mod forward;
 mod get;
+mod issuer;
 mod late_nodes;
 mod put;
 mod read_repair;
