@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub(crate) mod consistency;
 pub(crate) mod level;
+pub(crate) mod merge;
 pub(crate) mod options;
 pub(crate) mod paged;
 pub(crate) mod range;

@@ -218,5 +218,21 @@ impl Client {
             change: impl FnMut(Option<&Bytes>) -> Change,
             options: &UpdateOptions
         ) -> Result<Updated, Error>;
+
+        /// Merges a key's siblings, and replaces them with a function of the result. Neither
+        /// function may call a blocking client.
+        fn merge_update(
+            key: impl Into<Bytes>,
+            merge: impl FnOnce(&[Bytes]) -> Bytes,
+            change: impl FnOnce(Option<&Bytes>) -> Change
+        ) -> Result<Option<Bytes>, Error>;
+
+        /// Like [`Client::merge_update`], with the given options.
+        fn merge_update_with(
+            key: impl Into<Bytes>,
+            merge: impl FnOnce(&[Bytes]) -> Bytes,
+            change: impl FnOnce(Option<&Bytes>) -> Change,
+            options: &PutOptions
+        ) -> Result<Option<Bytes>, Error>;
     }
 }

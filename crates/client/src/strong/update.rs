@@ -15,7 +15,7 @@ const DEFAULT_MAX_CONFLICTS: u32 = 100;
 pub(super) const INITIAL_BACKOFF: Duration = Duration::from_millis(2);
 pub(super) const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
-/// What the function of [`Client::update`] does to the key.
+/// What the function of [`Client::update`] or [`Client::merge_update`] does to the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {

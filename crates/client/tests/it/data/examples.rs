@@ -18,10 +18,9 @@ async fn a_logout_ends_only_the_sessions_of_its_user() {
 }
 
 #[tokio::test]
-async fn a_cart_keeps_concurrent_additions() {
-    let (before, after) = shopping_cart::run(&node().await.address).await.unwrap();
-    assert_eq!((before.versions.len(), after.versions.len()), (2, 1));
-    assert_eq!(after.value().unwrap(), "eggs,milk,tea");
+async fn a_cart_keeps_removals_and_quantities() {
+    let cart = shopping_cart::run(&node().await.address).await.unwrap();
+    assert_eq!(cart, [("eggs".to_owned(), 12)].into());
 }
 
 #[tokio::test]
