@@ -72,7 +72,7 @@ fn router(
     };
     let metrics = move |Extension(principal), uri: Uri, headers: HeaderMap| async move {
         let format = Format::negotiate(&headers);
-        let named = queues.text(principal, uri.query().unwrap_or_default()).await;
+        let named = queues.text(principal, &headers, uri.query().unwrap_or_default()).await;
         named.map(|named| ([(CONTENT_TYPE, format.content_type())], named + &metrics.text(format)))
     };
     Router::new()

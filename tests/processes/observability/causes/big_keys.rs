@@ -17,6 +17,18 @@ fn wait_for_length(cluster: &Cluster, name: &str, length: i64) -> Value {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
+fn metrics_name_a_group_only_where_the_console_would() {
+    let cluster = start(1, &["--engine", "memory", "--console", "data"]);
+    fill_stream(&mut connect(&cluster, "n1", "web"), "events", "bil\"ling");
+    let path = "/metrics?queue=db0/events";
+    wait_for("the name", || cluster.node("n1").http(path).find(r#"group="bil\"ling"} 43"#));
+    wait_for("the number", || {
+        cluster.node("n1").http_with(path, "host: site.example").find(r##"group="#1"} 43"##)
+    });
+}
+
+#[test]
 fn a_backlog_is_named_with_its_length_until_it_is_gone() {
     let cluster = start(2, &["--engine", "memory", "--replication", "1"]);
     let mut producer = connect(&cluster, "n2", "web");
@@ -47,7 +59,7 @@ fn a_backlog_is_named_with_its_length_until_it_is_gone() {
     for line in [
         r#"kvorum_queue_length{keyspace="db0",key="mail"} 2400"#,
         r#"kvorum_queue_length{keyspace="db0",key="a/b c"} 0"#,
-        r#"kvorum_queue_lag{keyspace="db0",key="events",group="bil\"ling"} 43"#,
+        r##"kvorum_queue_lag{keyspace="db0",key="events",group="#1"} 43"##,
     ] {
         let path = "/metrics?queue=db0/mail&queue=db0%2Fa%2Fb+c&queue=db0/events";
         wait_for(line, || cluster.node("n1").http(path).find(line));

@@ -116,7 +116,12 @@ impl Console {
 
     /// For the metrics of queues, which also need a shard thread.
     pub(super) fn queue_reader(&self) -> QueueReader {
-        QueueReader { node: Arc::clone(&self.node), shard: self.shards.first() }
+        QueueReader {
+            node: Arc::clone(&self.node),
+            shard: self.shards.first(),
+            mode: self.mode,
+            hosts: Arc::clone(&self.hosts),
+        }
     }
 
     /// Has no routes if the console is off.

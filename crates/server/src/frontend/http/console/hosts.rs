@@ -30,6 +30,11 @@ impl Hosts {
     }
 
     /// Accepts the value of a `Host` header, whatever its port: proxies and tunnels change that.
+    pub(crate) fn accepts(&self, header: &HeaderValue) -> bool {
+        self.check(header).is_ok()
+    }
+
+    /// Like [`Self::accepts`], with the console's error.
     pub(super) fn check(&self, header: &HeaderValue) -> Result<(), ApiError> {
         let header = String::from_utf8_lossy(header.as_bytes());
         let host = without_port(&header);

@@ -1,19 +1,25 @@
 //! The lengths of the queues that a scrape names, as in `/metrics?queue=db0/queue:mail`. No other
 //! metric names a key, so only this needs the right `read`.
+//!
+//! The scrape supplies the keys, but the names of a stream's groups are data. They follow the rule of
+//! the console, and where that hides them, the groups are numbered.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
+use axum::http::header::HOST;
+use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use kvorum_config::ConsoleMode;
 use kvorum_monitor::StreamGroup;
 use percent_encoding::percent_decode_str;
 use tokio::runtime::Handle;
 
-use crate::api::Principal;
-use crate::api::admin::{Admin, AdminError, NodeHandle, Queue};
+use crate::api::admin::{Admin, AdminError, NodeHandle, Queue, Viewer};
+use crate::api::{Method, Principal};
+use crate::frontend::http::console::Hosts;
 
 const MAX_QUEUES: usize = 100;
 
@@ -21,6 +27,8 @@ const MAX_QUEUES: usize = 100;
 pub(crate) struct QueueReader {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) shard: Handle,
+    pub(crate) mode: ConsoleMode,
+    pub(crate) hosts: Arc<Hosts>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,14 +45,19 @@ impl QueueReader {
     pub(crate) async fn text(
         &self,
         principal: Principal,
+        headers: &HeaderMap,
         query: &str,
     ) -> Result<String, (StatusCode, String)> {
         let names = parse(query).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
         if names.is_empty() {
             return Ok(String::new());
         }
-        let admin = Admin::new(Arc::clone(&self.node), principal);
-        match self.shard.spawn(read(admin, names)).await {
+        // A web site can point its own name at a node, but has no token.
+        let may_be_a_site = principal.method() == Method::Anonymous
+            && !headers.get_all(HOST).iter().all(|host| self.hosts.accepts(host));
+        let viewer = Viewer::new(Arc::clone(&self.node), principal, self.mode);
+        let shows_groups = !may_be_a_site && names.iter().all(|it| viewer.may_read(&it.keyspace));
+        match self.shard.spawn(read(viewer.admin().clone(), names, shows_groups)).await {
             Ok(Ok(queues)) => Ok(encode(&queues)),
             Ok(Err(AdminError::Refused(refusal))) => {
                 Err((StatusCode::FORBIDDEN, refusal.message + "\n"))
@@ -71,10 +84,22 @@ fn parse(query: &str) -> Result<BTreeSet<QueueName>, String> {
     Ok(names)
 }
 
-async fn read(admin: Admin, names: BTreeSet<QueueName>) -> Result<Vec<Labelled>, AdminError> {
+async fn read(
+    admin: Admin,
+    names: BTreeSet<QueueName>,
+    shows_groups: bool,
+) -> Result<Vec<Labelled>, AdminError> {
     let lookups: Vec<_> =
         names.iter().map(|name| admin.queue(&name.keyspace, name.key.clone())).collect();
-    let queues = try_join_all(lookups).await?;
+    let mut queues = try_join_all(lookups).await?;
+    if !shows_groups {
+        for groups in queues.iter_mut().flatten().filter_map(|queue| queue.groups.as_mut()) {
+            groups.sort_by(|one, other| one.name.cmp(&other.name));
+            for (number, group) in (1..).zip(groups) {
+                group.name = format!("#{number}").into();
+            }
+        }
+    }
     let labelled = names.iter().zip(queues).filter_map(|(name, queue)| {
         Some((format!(r#"keyspace="{}",key="{}""#, name.keyspace, escaped(&name.key)), queue?))
     });
