@@ -1,5 +1,6 @@
 //! The way of a request, in any version of HTTP: guards, route, login, body, and then its endpoint.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
@@ -15,7 +16,7 @@ use kvorum_frontend::{Bearer, Host, Http2Guest, HttpBody, Principal, lock};
 use crate::downloads::Downloads;
 use crate::endpoints::call::Call;
 use crate::endpoints::{batch, keys, pages, transaction, watch};
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::openapi;
 use crate::request::body::{BodyLimit, Uploads, discard};
 use crate::request::browser::BrowserGuard;
@@ -35,6 +36,7 @@ pub(crate) struct Api {
 pub(crate) struct Caller {
     remote: Remote,
     backlog: SharedBacklog,
+    has_left_during_stall: AtomicBool,
     last_login: Mutex<Option<Login>>,
 }
 
@@ -46,7 +48,12 @@ struct Login {
 
 impl Caller {
     pub(crate) fn new(remote: Remote, backlog: SharedBacklog) -> Self {
-        Self { remote, backlog, last_login: Mutex::default() }
+        Self { remote, backlog, has_left_during_stall: false.into(), last_login: Mutex::default() }
+    }
+
+    /// The client has closed its side of the connection, and its input has waited for this node.
+    pub(crate) fn note_left_during_stall(&self) {
+        self.has_left_during_stall.store(true, Ordering::Relaxed);
     }
 
     /// A principal applies its present rights, so reusing it lets no revoked token through.
@@ -67,12 +74,17 @@ impl Caller {
 
     /// The earliest time at which a write may have arrived. Its timeout counts from then, so that
     /// it does not start after its client has given up and written a newer value elsewhere.
-    async fn arrival_of_write(&self) -> Instant {
-        let Some(stalled_since) = self.backlog.lock().delayed_since() else {
-            return Instant::now();
-        };
-        self.backlog.catch_up().await;
-        stalled_since
+    async fn arrival_of_write(&self) -> Result<Instant, ApiError> {
+        let stalled_since = self.backlog.lock().delayed_since();
+        if stalled_since.is_some() {
+            self.backlog.catch_up().await;
+        }
+        // A half-close looks the same as a client that has given up, so neither starts a write.
+        if self.has_left_during_stall.load(Ordering::Relaxed) {
+            let why = "the client closed the connection while this node was stalled; try again";
+            return Err(ApiError::new(&Code::UNAVAILABLE, why));
+        }
+        Ok(stalled_since.unwrap_or_else(Instant::now))
     }
 }
 
@@ -92,6 +104,7 @@ impl Api {
         let (head, mut body) = request.into_parts();
         let answer = match self.dispatch(&head, &mut body, caller).await {
             Ok(answer) => answer.counted(&self.downloads, &caller.remote),
+            Err(error) if let Some(events) = watch::passing_failure(&head, &error) => events,
             Err(error) if body.is_end_stream() => error.into(),
             // The next request would be behind the rest of this one.
             Err(error) if head.version < Version::HTTP_2 => {
@@ -131,11 +144,20 @@ impl Api {
             Content::Json(_) => BodyLimit::Json,
             Content::None | Content::Events | Content::Text => BodyLimit::None,
         };
-        let upload = self.uploads.read(body, limit).await?;
+        let upload = match self.uploads.read(body, limit).await {
+            // The limit of a keyspace that the client cannot write is not its real mistake.
+            Err(error) if *error.code == Code::TOO_LARGE && route.body == Content::Value => {
+                return Err(self
+                    .check_writable(&*principal, &target.keyspace)
+                    .err()
+                    .unwrap_or(error));
+            }
+            upload => upload?,
+        };
         let mut arrived = Instant::now();
         if !head.method.is_safe() {
             // The client does not see the wait for memory either.
-            arrived = caller.arrival_of_write().await - upload.waited;
+            arrived = caller.arrival_of_write().await? - upload.waited;
         }
         let call = Call::new(
             &*self.host,
@@ -165,6 +187,25 @@ impl Api {
             return Ok(answer.header(keys::SLOPPY_QUORUM, true));
         }
         Ok(answer)
+    }
+
+    /// The right comes first, so that a client without it cannot tell whether the keyspace exists.
+    fn check_writable(&self, principal: &dyn Principal, keyspace: &str) -> Result<(), ApiError> {
+        if !principal.rights()?.may_write(keyspace) {
+            let why = format!(
+                "permission denied: this client may not write the keyspace `{keyspace}`; check its \
+                 name, and the token"
+            );
+            return Err(ApiError::new(&Code::FORBIDDEN, why));
+        }
+        if self
+            .host
+            .with_view(|view| view.layout.is_some() && view.catalog.by_name(keyspace).is_none())
+        {
+            let why = format!("there is no keyspace `{keyspace}`; see `kvctl keyspace list`");
+            return Err(ApiError::invalid(why));
+        }
+        Ok(())
     }
 }
 

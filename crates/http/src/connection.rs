@@ -3,19 +3,20 @@
 use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use http::Request;
+use http::header::CONNECTION;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use kvorum_frontend::Accepted;
 use kvorum_frontend::arrival::SharedBacklog;
 use kvorum_frontend::socket::Socket;
+use kvorum_frontend::{Accepted, lock};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::time::{Sleep, sleep, timeout};
 
@@ -30,15 +31,51 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the rest of a refused request is read and discarded.
 const LINGER: Duration = Duration::from_secs(2);
+/// Hyper would answer 431, as for headers that are too long.
+const URL_TOO_LONG: &[u8] =
+    b"HTTP/1.1 414 URI Too Long\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+
+/// The length so far of the request line that is being read.
+#[derive(Default)]
+struct RequestLine(Mutex<Option<usize>>);
+
+impl RequestLine {
+    fn begin(&self) {
+        *lock(&self.0) = Some(0);
+    }
+
+    fn end(&self) {
+        *lock(&self.0) = None;
+    }
+
+    fn add(&self, input: &[u8]) {
+        let mut length = lock(&self.0);
+        let Some(before) = *length else { return };
+        let end = input.iter().position(|byte| *byte == b'\n');
+        let total = before + end.unwrap_or(input.len());
+        *length = if end.is_some() && total < MAX_HEAD_BYTES { None } else { Some(total) };
+    }
+
+    fn is_too_long(&self) -> bool {
+        *lock(&self.0) >= Some(MAX_HEAD_BYTES)
+    }
+}
 
 pub(crate) async fn serve(api: Arc<Api>, accepted: Accepted) {
     let backlog = SharedBacklog::new(accepted.backlog);
     let caller = Caller::new(accepted.remote, backlog.clone());
-    let mut stream = Stream { socket: accepted.socket, backlog, write_timer: None };
-    answer_requests(&api, &caller, &mut stream).await;
+    let line = RequestLine::default();
+    line.begin();
+    let socket = accepted.socket;
+    let mut stream = Stream { socket, backlog, caller: &caller, line: &line, write_timer: None };
+    answer_requests(&api, &mut stream).await;
 
     // Closing with unread input would reset the connection, and discard the last response.
     let linger = async {
+        if line.is_too_long() {
+            stream.write_all(URL_TOO_LONG).await?;
+        }
+        line.end();
         stream.shutdown().await?;
         if !api.host.is_draining() {
             tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
@@ -49,15 +86,26 @@ pub(crate) async fn serve(api: Arc<Api>, accepted: Accepted) {
 }
 
 /// Returns when the client has left or has broken the protocol, or the node stops.
-async fn answer_requests(api: &Api, caller: &Caller, stream: &mut Stream) {
+async fn answer_requests(api: &Api, stream: &mut Stream<'_>) {
+    let Stream { caller, line, .. } = *stream;
     let service = service_fn(|request: Request<Incoming>| {
+        line.end();
         let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
-        async move { Ok::<_, Infallible>(api.answer(request, caller).await) }
+        async move {
+            let response = api.answer(request, caller).await;
+            // A response closes the connection if the rest of its request is still to come.
+            if !response.headers().contains_key(CONNECTION) {
+                line.begin();
+            }
+            Ok::<_, Infallible>(response)
+        }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
+        // A client that has finished sending still gets its response (RFC 9112, section 9.6).
+        .half_close(true)
         // A copy of a response would outlive the guard that counts its memory.
         .writev(true)
         .serve_connection(TokioIo::new(stream), service);
@@ -73,14 +121,16 @@ async fn answer_requests(api: &Api, caller: &Caller, stream: &mut Stream) {
 }
 
 /// A socket that notes the input from stalls of this node, and fails once its client stops reading.
-struct Stream {
+struct Stream<'a> {
     socket: Socket,
     backlog: SharedBacklog,
+    caller: &'a Caller,
+    line: &'a RequestLine,
     /// Runs while a write makes no progress.
     write_timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl Stream {
+impl Stream<'_> {
     fn limit_wait<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -96,7 +146,7 @@ impl Stream {
     }
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for Stream<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -107,11 +157,18 @@ impl AsyncRead for Stream {
         let mut backlog = self.backlog.lock();
         backlog.record_read(None, || buf.filled().len() - before);
         backlog.check_drained(|| !self.socket.has_unread_bytes());
+        if backlog.delayed_since().is_some() && self.socket.is_closed_by_peer() {
+            self.caller.note_left_during_stall();
+        }
+        self.line.add(&buf.filled()[before..]);
+        if self.line.is_too_long() {
+            return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
+        }
         polled
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for Stream<'_> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -1,7 +1,7 @@
 //! Errors: their codes, their statuses, and whether a write may have been applied.
 
 use http::StatusCode;
-use http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::header::{ACCEPT_ENCODING, ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
 use kvorum_frontend::watch::WatchError;
 use kvorum_frontend::{Refusal, RefusalKind};
 use kvorum_node::{Cause, FailureKind, RequestError};
@@ -41,9 +41,13 @@ impl Code {
     pub(crate) const CONDITION_FAILED: Code =
         Code::new(412, "condition_failed", "the key has another version");
     pub(crate) const TOO_LARGE: Code = Code::new(413, "too_large", "the body exceeds its limit");
+    pub(crate) const CONTENT_ENCODED: Code =
+        Code::new(415, "content_encoded", "the body has a Content-Encoding");
     pub(crate) const RATE_LIMITED: Code =
         Code::new(429, "rate_limited", "the user has used up a rate limit");
     pub(crate) const DATA_LOSS: Code = Code::new(500, "data_loss", "a replica found corrupt data");
+    pub(crate) const TRANSFER_ENCODED: Code =
+        Code::new(501, "transfer_encoded", "the body has a Transfer-Encoding other than chunked");
     pub(crate) const OVERLOADED: Code = Code::new(503, "overloaded", "the node is too busy");
     pub(crate) const UNAVAILABLE: Code =
         Code::new(503, "unavailable", "too few replicas responded in time");
@@ -71,6 +75,7 @@ enum Advice {
     None,
     RetryAfter { seconds: u32 },
     Authenticate,
+    SendUnencoded,
     UseMethods(String),
 }
 
@@ -81,6 +86,7 @@ impl ApiError {
         let advice = match *code {
             Code::OVERLOADED | Code::UNAVAILABLE => Advice::RetryAfter { seconds: 1 },
             Code::UNAUTHENTICATED => Advice::Authenticate,
+            Code::CONTENT_ENCODED => Advice::SendUnencoded,
             _ => Advice::None,
         };
         Self { code, message, advice }
@@ -93,6 +99,11 @@ impl ApiError {
     pub(crate) fn wrong_method(allowed: String) -> Self {
         let error = Self::new(&Code::WRONG_METHOD, format!("this path takes only {allowed}"));
         Self { advice: Advice::UseMethods(allowed), ..error }
+    }
+
+    /// If the failure may pass: the seconds to wait before the next attempt.
+    pub(crate) fn retry_after(&self) -> Option<u32> {
+        if let Advice::RetryAfter { seconds } = self.advice { Some(seconds) } else { None }
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -112,6 +123,7 @@ impl From<ApiError> for Answer {
             Advice::None => answer,
             Advice::RetryAfter { seconds } => answer.header(RETRY_AFTER, seconds),
             Advice::Authenticate => answer.header(WWW_AUTHENTICATE, "Bearer"),
+            Advice::SendUnencoded => answer.header(ACCEPT_ENCODING, "identity"),
             Advice::UseMethods(allowed) => answer.header(ALLOW, allowed),
         }
     }

@@ -31,6 +31,10 @@ const METHODS: &[&[u8]] = &[
     b"PATCH ",
     b"QUERY ",
     b"TRACE ",
+    b"CONNECT ",
+    // Empty lines may precede a request (RFC 9112, section 2.2).
+    b"\r\n",
+    b"\n",
 ];
 
 const TOO_MANY_CONNECTIONS: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\n\

@@ -25,7 +25,8 @@ const COMMON_ERRORS: [Code; 9] = [
     Code::OVERLOADED,
     Code::UNAVAILABLE,
 ];
-const BODY_ERRORS: [Code; 2] = [Code::INCOMPLETE, Code::TOO_LARGE];
+const BODY_ERRORS: [Code; 4] =
+    [Code::INCOMPLETE, Code::TOO_LARGE, Code::CONTENT_ENCODED, Code::TRANSFER_ENCODED];
 const WRITE_ERRORS: [Code; 3] = [Code::INDETERMINATE, Code::DISK_FULL, Code::KEYSPACE_FULL];
 
 pub(crate) fn document() -> Value {
@@ -89,6 +90,7 @@ fn parameter(parameter: &Parameter) -> Value {
         Syntax::Header | Syntax::Text => json!({"type": "string"}),
         Syntax::Flag => json!({"anyOf": [{"type": "boolean"}, {"enum": ["", "0", "1"]}]}),
         Syntax::Duration => reference("Duration"),
+        Syntax::Ttl => reference("Ttl"),
         Syntax::Level => reference("Level"),
         Syntax::Count => json!({"type": "integer", "minimum": 0, "maximum": u32::MAX}),
         Syntax::Integer => reference("Integer"),
@@ -105,6 +107,10 @@ fn responses(route: &Route) -> Value {
         responses["204"] = json!({"description": "The write is done.", "headers": {"etag": etag}});
     } else {
         responses["200"] = json!({"description": "The result.", "content": content(route.result)});
+    }
+    if route.endpoint == Endpoint::Put {
+        responses["204"]["headers"][CONTEXT.name] =
+            header("In a causal keyspace, for the next write, unless the key has other values.");
     }
     if route.endpoint == Endpoint::Get {
         responses["200"]["description"] = "The value, or the JSON of a Redis collection.".into();

@@ -2,5 +2,6 @@
 
 pub(crate) mod body;
 pub(crate) mod browser;
+pub(crate) mod conditions;
 pub(crate) mod parameters;
 pub(crate) mod write_id;

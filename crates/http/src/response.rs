@@ -22,6 +22,7 @@ pub(crate) const BYTES: &str = "application/octet-stream";
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const EVENTS: &str = "text/event-stream";
 pub(crate) const TEXT: &str = "text/plain";
+const NO_STORE: &str = "no-store";
 
 /// No content type comes from a client. With these, a browser does not guess one, runs nothing if
 /// it shows the body anyway, and lets no other site embed it. No proxy may serve a stale copy.
@@ -32,7 +33,7 @@ static CONFINEMENT: [(HeaderName, HeaderValue); 4] = [
         HeaderName::from_static("cross-origin-resource-policy"),
         HeaderValue::from_static("same-origin"),
     ),
-    (CACHE_CONTROL, HeaderValue::from_static("no-store")),
+    (CACHE_CONTROL, HeaderValue::from_static(NO_STORE)),
 ];
 
 pub(crate) struct Answer {
@@ -50,6 +51,11 @@ enum Payload {
 impl Answer {
     pub(crate) fn empty(status: StatusCode) -> Self {
         Self { status, headers: HeaderMap::new(), payload: Payload::None }
+    }
+
+    /// It has the `Cache-Control` of the response that it stands for (RFC 9110, section 15.4.5).
+    pub(crate) fn not_modified() -> Self {
+        Self::empty(StatusCode::NOT_MODIFIED).header(CACHE_CONTROL, NO_STORE)
     }
 
     pub(crate) fn value(value: Bytes) -> Self {

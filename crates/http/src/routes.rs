@@ -67,10 +67,10 @@ pub(crate) static ROUTES: [Route; 11] = [
         name: "kv",
         scope: Scope::Key,
         summary: "Read a key",
-        parameters: &[READ_LEVEL, STRICT, SLOPPY, TIMEOUT, PRIORITY, IF_CHANGED],
+        parameters: &[READ_LEVEL, STRICT, SLOPPY, TIMEOUT, PRIORITY, IF_MATCH, IF_NONE_MATCH],
         body: Content::None,
         result: Content::Value,
-        errors: &[Code::NOT_FOUND],
+        errors: &[Code::NOT_FOUND, Code::CONDITION_FAILED],
     },
     Route {
         endpoint: Endpoint::Put,
@@ -88,7 +88,7 @@ pub(crate) static ROUTES: [Route; 11] = [
             PRIORITY,
             CONTEXT,
             IF_MATCH,
-            IF_ABSENT,
+            IF_NONE_MATCH,
             WRITE_ID,
         ],
         body: Content::Value,
@@ -109,7 +109,7 @@ pub(crate) static ROUTES: [Route; 11] = [
             PRIORITY,
             CONTEXT,
             IF_MATCH,
-            IF_ABSENT,
+            IF_NONE_MATCH,
             WRITE_ID,
         ],
         body: Content::None,
@@ -266,7 +266,10 @@ pub(crate) fn percent_decode(text: &str) -> Result<Bytes, ApiError> {
 
 fn no_route(name: &str) -> ApiError {
     let routes = ROUTES.iter().filter(|route| route.name == name);
-    let methods: Vec<_> = routes.map(|route| route.method.as_str()).collect();
+    let mut methods: Vec<_> = routes.map(|route| route.method.as_str()).collect();
+    if let Some(index) = methods.iter().position(|method| *method == "GET") {
+        methods.insert(index + 1, "HEAD");
+    }
     if !methods.is_empty() {
         return ApiError::wrong_method(methods.join(", "));
     }

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use serde::de::{self, IgnoredAny, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use crate::number::Integer;
+
 const EXAMPLE_OPERATIONS: &str =
     r#"[{"put": {"key": "a", "value": "1", "ttl": "1h"}}, {"get": {"key": "b"}}]"#;
 /// An error quotes at most this much of a key or value.
@@ -38,6 +40,8 @@ pub struct Operation {
     pub action: Action,
     /// Only a put or an increment has one.
     pub ttl: Option<Duration>,
+    /// The causal context of a put or a delete in a batch, as its text.
+    pub context: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -54,11 +58,15 @@ type TtlParser = fn(&str) -> Result<Duration, String>;
 pub fn parse_transaction(text: &str, parse_ttl: TtlParser) -> Result<Transaction, String> {
     let json: TransactionJson = serde_json::from_str(text)
         .map_err(|why| format!(r#"{why}; the form is {{"then": {EXAMPLE_OPERATIONS}}}"#))?;
-    Ok(Transaction {
+    let transaction = Transaction {
         conditions: json.r#if.into_iter().map(ConditionJson::decode).collect::<Result<_, _>>()?,
         then: decode_operations(json.then, parse_ttl)?,
-        otherwise: decode_operations(json.r#else, parse_ttl)?,
-    })
+        otherwise: decode_operations(json.r#else.unwrap_or_default(), parse_ttl)?,
+    };
+    if transaction.then.iter().chain(&transaction.otherwise).any(|step| step.context.is_some()) {
+        return Err("a transaction takes no `context`; use a condition on the version".to_owned());
+    }
+    Ok(transaction)
 }
 
 pub fn parse_batch(text: &str, parse_ttl: TtlParser) -> Result<Vec<Operation>, String> {
@@ -75,11 +83,12 @@ pub fn count_items(text: &str) -> Result<usize, serde_json::Error> {
     struct Lists {
         r#if: Vec<IgnoredAny>,
         then: Vec<IgnoredAny>,
-        r#else: Vec<IgnoredAny>,
+        r#else: Option<Vec<IgnoredAny>>,
         operations: Vec<IgnoredAny>,
     }
     let lists: Lists = serde_json::from_str(text)?;
-    Ok(lists.r#if.len() + lists.then.len() + lists.r#else.len() + lists.operations.len())
+    let otherwise = lists.r#else.unwrap_or_default();
+    Ok(lists.r#if.len() + lists.then.len() + otherwise.len() + lists.operations.len())
 }
 
 /// Parses a version: a decimal number, or the same as a timestamp, `millis.counter`.
@@ -105,7 +114,8 @@ struct BatchJson {
 struct TransactionJson {
     r#if: Vec<ConditionJson>,
     then: Vec<OperationJson>,
-    r#else: Vec<OperationJson>,
+    /// Unlike a lost condition or `then`, a `null` here has only one meaning.
+    r#else: Option<Vec<OperationJson>>,
 }
 
 #[derive(Deserialize)]
@@ -117,7 +127,7 @@ struct ConditionJson {
     encoding: Option<Encoding>,
     version: Option<Version>,
     absent: Option<bool>,
-    at_least: Option<i64>,
+    at_least: Option<Integer>,
 }
 
 #[derive(Deserialize)]
@@ -132,18 +142,32 @@ enum OperationJson {
         key_encoding: Option<Encoding>,
         value: String,
         encoding: Option<Encoding>,
-        ttl: Option<String>,
+        ttl: Option<Ttl>,
+        context: Option<String>,
     },
     Delete {
         key: String,
         key_encoding: Option<Encoding>,
+        context: Option<String>,
     },
     Incr {
         key: String,
         key_encoding: Option<Encoding>,
-        by: Option<i64>,
-        ttl: Option<String>,
+        #[serde(default = "one")]
+        by: Integer,
+        ttl: Option<Ttl>,
     },
+}
+
+fn one() -> Integer {
+    Integer(1)
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "`ttl` must be a duration such as \"5m\", or a number of seconds")]
+enum Ttl {
+    Text(String),
+    Seconds(Integer),
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -202,7 +226,7 @@ impl ConditionJson {
             (None, Some(Version(version)), None, None) => Test::Version(version),
             (None, None, Some(true), None) => Test::Absent,
             (None, None, Some(false), None) => Test::Present,
-            (None, None, None, Some(least)) => Test::AtLeast(least),
+            (None, None, None, Some(Integer(least))) => Test::AtLeast(least),
             _ => {
                 return Err(format!(
                     "the condition on {} needs exactly one of `value`, `version`, `absent` and \
@@ -217,21 +241,26 @@ impl ConditionJson {
 
 impl OperationJson {
     fn decode(self, parse_ttl: TtlParser) -> Result<Operation, String> {
-        let operation = |key, key_encoding, action, ttl: Option<String>| {
-            let ttl = ttl.as_deref().map(parse_ttl).transpose();
-            let ttl = ttl.map_err(|why| format!("invalid `ttl`: {why}"))?;
-            Ok(Operation { key: decode(key, key_encoding)?, action, ttl })
+        let operation = |key, key_encoding, action, ttl: Option<Ttl>, context| {
+            let ttl = ttl.map(|ttl| match ttl {
+                Ttl::Text(text) => parse_ttl(&text),
+                Ttl::Seconds(Integer(seconds)) => parse_ttl(&format!("{seconds}s")),
+            });
+            let ttl = ttl.transpose().map_err(|why| format!("invalid `ttl`: {why}"))?;
+            Ok(Operation { key: decode(key, key_encoding)?, action, ttl, context })
         };
         match self {
-            Self::Get { key, key_encoding } => operation(key, key_encoding, Action::Get, None),
-            Self::Delete { key, key_encoding } => {
-                operation(key, key_encoding, Action::Delete, None)
+            Self::Get { key, key_encoding } => {
+                operation(key, key_encoding, Action::Get, None, None)
             }
-            Self::Put { key, key_encoding, value, encoding, ttl } => {
-                operation(key, key_encoding, Action::Put(decode(value, encoding)?), ttl)
+            Self::Delete { key, key_encoding, context } => {
+                operation(key, key_encoding, Action::Delete, None, context)
             }
-            Self::Incr { key, key_encoding, by, ttl } => {
-                operation(key, key_encoding, Action::Increment(by.unwrap_or(1)), ttl)
+            Self::Put { key, key_encoding, value, encoding, ttl, context } => {
+                operation(key, key_encoding, Action::Put(decode(value, encoding)?), ttl, context)
+            }
+            Self::Incr { key, key_encoding, by: Integer(amount), ttl } => {
+                operation(key, key_encoding, Action::Increment(amount), ttl, None)
             }
         }
     }

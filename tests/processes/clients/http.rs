@@ -5,6 +5,8 @@ mod data;
 mod guards;
 #[cfg(feature = "slow")]
 mod retries;
+#[cfg(feature = "slow")]
+mod standards;
 
 use std::collections::BTreeMap;
 use std::io::{BufReader, Write};
@@ -47,12 +49,13 @@ impl Response {
         serde_json::from_slice(&self.body).unwrap()
     }
 
-    /// The data of a watch's events.
+    /// The data of a watch's events, without its heartbeats.
     fn events(&self) -> Vec<Value> {
         let lines = str::from_utf8(&self.body).unwrap().lines();
         lines
             .filter_map(|line| line.strip_prefix("data: "))
-            .map(|data| data.parse().unwrap())
+            .map(|data| data.parse::<Value>().unwrap())
+            .filter(|event| event["type"] != "cursor")
             .collect()
     }
 }

@@ -120,6 +120,7 @@ fn server_sent_events_and_kvctl_continue_from_the_cursors_of_http() {
         let stream = http(&cluster, "n2", &format!("watch/events?limit=5&from={from}"), &[]);
         let data = stream.lines().filter_map(|line| line.strip_prefix("data: "));
         let mut events: Vec<Value> = data.map(|data| data.parse().unwrap()).collect();
+        events.retain(|event| event["type"] != "cursor");
         events.sort_by_key(|event| event["key"].to_string());
         assert_eq!(Vec::from_iter(events.iter().map(|event| event["key"].clone())), KEYS);
         assert!(events.iter().all(|event| event["version"] == events[0]["version"]), "{stream}");

@@ -44,9 +44,5 @@ pub(crate) fn print_data(bytes: &[u8]) -> Result<(), Failure> {
 /// Prints JSON that may contain keys and values. Escaping control characters does not change its
 /// meaning.
 pub(crate) fn print_json_text(json: &str) -> Result<(), Failure> {
-    if io::stdout().is_terminal() {
-        print(escape_json(json).as_bytes())
-    } else {
-        print(json.as_bytes())
-    }
+    print(escape_json(json).as_bytes())
 }

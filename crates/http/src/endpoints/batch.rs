@@ -1,6 +1,5 @@
 //! Batches: independent operations, of which those on the same key run in order.
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use http::StatusCode;
 use kvorum_json::{Action, Operation};
@@ -11,7 +10,7 @@ use super::call::{Call, Write};
 use super::json::{Entry, context_text, with_key};
 use crate::error::{ApiError, Code};
 use crate::request::body::json_text;
-use crate::request::parameters::{millis, parse_duration};
+use crate::request::parameters::{millis, parse_context, parse_ttl};
 use crate::response::Answer;
 
 /// The most operations that run at a time.
@@ -34,8 +33,8 @@ enum Outcome {
 }
 
 pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
-    let operations = kvorum_json::parse_batch(json_text(&call.body)?, parse_duration)
-        .map_err(ApiError::invalid)?;
+    let operations =
+        kvorum_json::parse_batch(json_text(&call.body)?, parse_ttl).map_err(ApiError::invalid)?;
     let max_gets = (MAX_RESULTS_BYTES / call.principal.max_pair_bytes(&call.keyspace)).max(1);
     let mut results = Results::default();
     let mut worst_error = None;
@@ -99,8 +98,14 @@ async fn run_one(
     operation: &Operation,
 ) -> Result<Outcome, ApiError> {
     let key = &operation.key;
-    let write =
-        Write { index, key: key.clone(), ttl_ms: operation.ttl.map(millis), context: Bytes::new() };
+    let context = operation.context.as_deref().map(parse_context).transpose();
+    let context = context.map_err(|why| ApiError::invalid(format!("invalid `context`: {why}")))?;
+    let write = Write {
+        index,
+        key: key.clone(),
+        ttl_ms: operation.ttl.map(millis),
+        context: context.unwrap_or_default(),
+    };
     let fields = match &operation.action {
         Action::Get => {
             let got = call.get(key.clone(), call.read_level).await?;
@@ -111,18 +116,22 @@ async fn run_one(
                 context,
             }));
         }
-        Action::Put(value) => match call.put(write, value.clone()).await? {
-            Some(version) => json!({"stored": true, "version": version.to_string()}),
-            None => json!({"stored": true}),
-        },
+        Action::Put(value) => {
+            let stored = call.put(write, value.clone()).await?;
+            let mut fields = json!({"stored": true});
+            if let Some(version) = stored.version {
+                fields["version"] = version.to_string().into();
+            }
+            if let Some(context) = context_text(&stored.context) {
+                fields["context"] = context.into();
+            }
+            fields
+        }
         Action::Delete => {
             call.delete(write).await?;
             json!({"deleted": true})
         }
-        Action::Increment(amount) => {
-            let counter = call.increment(write, *amount).await?;
-            json!({"value": counter.value, "version": counter.version.to_string()})
-        }
+        Action::Increment(amount) => call.increment(write, *amount).await?.to_json(),
     };
     Ok(Outcome::Other(with_key(key, fields)))
 }

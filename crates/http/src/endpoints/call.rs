@@ -5,22 +5,24 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_cluster::{Consistency, Mode};
+use kvorum_cluster::{Consistency, Mode, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{ApiRequest, Host, Principal, Refusal, Reply, RequestKind, lock, random};
-use kvorum_node::strong::{Expiry, Update, Updated};
+use kvorum_node::strong::{Condition, Expiry, Update, Updated};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, FailureKind};
 use kvorum_quorum::Level;
+use kvorum_record::{KeyspaceId, Record};
 use kvorum_wire::Priority;
 
 use super::json::{self, Found, strong_version};
 use crate::downloads::Download;
 use crate::error::{ApiError, Code};
 use crate::request::parameters::Parameters;
-use crate::request::write_id::WriteId;
+use crate::request::write_id::{self, WriteId};
 use crate::routes::Target;
 use crate::routes::parameter::{
-    AMOUNT, CONTEXT, IF_ABSENT, IF_MATCH, NO_TTL, PRIORITY, READ_LEVEL, TTL, WRITE_ID, WRITE_LEVEL,
+    AMOUNT, CONTEXT, IF_MATCH, IF_NONE_MATCH, NO_TTL, PRIORITY, READ_LEVEL, TTL, WRITE_ID,
+    WRITE_LEVEL,
 };
 
 pub(crate) struct Call<'a> {
@@ -38,6 +40,8 @@ pub(crate) struct Call<'a> {
     pub(super) arrived: Instant,
     priority: Priority,
     id: Option<WriteId>,
+    /// Whether the `Idempotency-Key` is one that the client has made up, such as a UUID.
+    has_foreign_id: bool,
     download: Mutex<Download<'a>>,
     has_counted_fallback: AtomicBool,
 }
@@ -58,9 +62,27 @@ pub(super) struct Got {
     is_sloppy: bool,
 }
 
+pub(super) struct Stored {
+    /// Only in a strong keyspace.
+    pub(super) version: Option<u64>,
+    /// Empty unless the keyspace is causal, and the key has no other value.
+    pub(super) context: Bytes,
+}
+
 pub(super) struct Counter {
     pub(super) value: i64,
     pub(super) version: u64,
+}
+
+impl Counter {
+    /// Many parsers round a number above 2^53, so the sum is also there as a string.
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({
+            "value": self.value,
+            "value_string": self.value.to_string(),
+            "version": self.version.to_string(),
+        })
+    }
 }
 
 impl<'a> Call<'a> {
@@ -73,10 +95,10 @@ impl<'a> Call<'a> {
         arrived: Instant,
         download: Download<'a>,
     ) -> Result<Self, ApiError> {
-        let id = parameters.parsed::<WriteId>(&WRITE_ID)?.map(|id| {
+        let id = parameters.parsed::<WriteId>(&WRITE_ID).ok().flatten().map(|id| {
             let method = target.route.method.as_str().as_bytes();
             let mut content = vec![method, target.keyspace.as_bytes(), &target.key, &body];
-            for parameter in [&AMOUNT, &TTL, &NO_TTL, &CONTEXT, &IF_MATCH, &IF_ABSENT] {
+            for parameter in [&AMOUNT, &TTL, &NO_TTL, &CONTEXT, &IF_MATCH, &IF_NONE_MATCH] {
                 if let Some(value) = parameters.get(parameter) {
                     content.extend([parameter.name.as_bytes(), value]);
                 }
@@ -94,6 +116,7 @@ impl<'a> Call<'a> {
             consistency: parameters.consistency()?,
             timeout: parameters.timeout()?,
             priority: parameters.parsed(&PRIORITY)?.unwrap_or_default(),
+            has_foreign_id: id.is_none() && parameters.get(&WRITE_ID).is_some(),
             parameters,
             arrived,
             id,
@@ -126,6 +149,7 @@ impl<'a> Call<'a> {
         let is_write = request.operation.is_write();
         if is_write {
             request.anchor = self.id.map(|id| id.anchor);
+            request.issue = self.id.map(WriteId::origin);
         }
         let exchange = self.principal.exchange(kind, request, self.arrived);
         async move {
@@ -154,9 +178,19 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// # Errors
+    /// The client relies on an id with which no node can keep the write from applying twice.
+    pub(super) fn attempt(&self, index: usize) -> Result<Option<Attempt>, ApiError> {
+        if self.has_foreign_id {
+            let why = format!("invalid `{}`: {}", WRITE_ID.name, write_id::REMEDY);
+            return Err(ApiError::invalid(why));
+        }
+        Ok(self.attempt_without_foreign_id(index))
+    }
+
     /// A write to a strong keyspace always gets an id, with which the node repeats it if its leader
     /// fails. In other keyspaces, an id costs a read.
-    pub(super) fn attempt(&self, index: usize) -> Option<Attempt> {
+    fn attempt_without_foreign_id(&self, index: usize) -> Option<Attempt> {
         if let Some(id) = self.id {
             return Some(id.attempt(index, self.host));
         }
@@ -171,9 +205,8 @@ impl<'a> Call<'a> {
     }
 
     pub(super) async fn get(&self, key: Bytes, level: Option<Level>) -> Result<Got, ApiError> {
-        let get = ClientOperation::Get { key, level, consistency: self.consistency };
-        let reply = self.run(RequestKind::Get, self.request(get)).await?;
-        let ClientResponse::Value { record, context, as_of_ms, replicas, .. } = reply.response
+        let ClientResponse::Value { record, context, as_of_ms, replicas, .. } =
+            self.read(key, level).await?
         else {
             unreachable!("a get returns a value");
         };
@@ -181,25 +214,61 @@ impl<'a> Call<'a> {
         Ok(Got { values, context, is_sloppy: replicas.sloppy })
     }
 
-    /// Returns the new version, if the keyspace is strong.
-    pub(super) async fn put(&self, write: Write, value: Bytes) -> Result<Option<u64>, ApiError> {
+    pub(super) async fn get_record(&self, key: Bytes) -> Result<Option<Record>, ApiError> {
+        match self.read(key, self.read_level).await? {
+            ClientResponse::Value { record, .. } => Ok(record),
+            _ => unreachable!("a get returns a value"),
+        }
+    }
+
+    async fn read(&self, key: Bytes, level: Option<Level>) -> Result<ClientResponse, ApiError> {
+        let get = ClientOperation::Get { key, level, consistency: self.consistency };
+        Ok(self.run(RequestKind::Get, self.request(get)).await?.response)
+    }
+
+    pub(super) async fn put(&self, write: Write, value: Bytes) -> Result<Stored, ApiError> {
         let put = ClientOperation::Put {
-            key: write.key,
-            value,
+            key: write.key.clone(),
+            value: value.clone(),
             ttl_ms: write.ttl_ms,
             expires_at_ms: None,
             level: self.write_level,
             consistency: self.consistency,
-            attempt: self.attempt(write.index),
+            attempt: self.attempt(write.index)?,
             context: write.context,
             copy: None,
         };
-        match self.run(RequestKind::Put, self.request(put)).await?.response {
-            ClientResponse::Written { dot, .. } => {
-                Ok(strong_version(dot.actor, dot.time.to_bits()))
-            }
-            _ => unreachable!("a put returns its version"),
-        }
+        let reply = self.run(RequestKind::Put, self.request(put)).await?;
+        let ClientResponse::Written { dot, .. } = reply.response else {
+            unreachable!("a put returns its version");
+        };
+        let causal = self.host.with_view(|view| {
+            let keyspace = view.catalog.by_name(&self.keyspace)?;
+            (keyspace.mode == Mode::Causal).then_some(keyspace.id)
+        });
+        let context = match causal {
+            Some(keyspace) => Box::pin(self.context_of(keyspace, write.key, &value)).await,
+            None => Bytes::new(),
+        };
+        Ok(Stored { version: strong_version(dot.actor, dot.time.to_bits()), context })
+    }
+
+    /// The context for a client that knows only `value`; empty if there is none.
+    ///
+    /// A context covers all earlier versions of each writer, so one made of the put's own version
+    /// could replace a sibling that the client has never seen. That of a read which finds no other
+    /// value cannot.
+    async fn context_of(&self, keyspace: KeyspaceId, key: Bytes, value: &Bytes) -> Bytes {
+        let get =
+            ClientOperation::Get { key, level: self.write_level, consistency: self.consistency };
+        let left = self.timeout.saturating_sub(self.arrived.elapsed());
+        let response = self.host.call_internal(keyspace, left, get).await;
+        let ClientResponse::Value { record: Some(record), context, as_of_ms, .. } = response else {
+            return Bytes::new();
+        };
+        let found = json::live_values(&record, as_of_ms);
+        let is_only_value = !found.is_empty() && found.iter().all(|it| it.value == value);
+        if is_only_value { context } else { Bytes::new() }
     }
 
     /// In a causal keyspace, a delete without a context removes the values that it finds.
@@ -221,7 +290,7 @@ impl<'a> Call<'a> {
             key: write.key,
             level: self.write_level,
             consistency: self.consistency,
-            attempt: self.attempt(write.index),
+            attempt: self.attempt(write.index)?,
             context: write.context,
         };
         self.run(RequestKind::Delete, self.request(delete)).await?;
@@ -251,7 +320,25 @@ impl<'a> Call<'a> {
                  and the context",
             ));
         }
-        let operation = ClientOperation::update(write.key, update, self.attempt(write.index));
+        let condition = match &update {
+            Update::Set { condition, .. } | Update::Delete { condition } => condition,
+            _ => &Condition::Always,
+        };
+        if matches!(condition, Condition::VersionIn(_) | Condition::VersionNotIn(_))
+            && self.host.with_view(|view| view.protocol() < SAFE_DEFAULTS_PROTOCOL)
+        {
+            return Err(ApiError::invalid(
+                "until the cluster's upgrade is complete, a write takes only `If-Match` with one \
+                 version, or `If-None-Match: *`",
+            ));
+        }
+        // A key never returns to a version, so this write applies at most once with any id.
+        let attempt = if let Condition::Version(_) = condition {
+            self.attempt_without_foreign_id(write.index)
+        } else {
+            self.attempt(write.index)?
+        };
+        let operation = ClientOperation::update(write.key, update, attempt);
         Ok(self.run(kind, self.request(operation)).await?.response.into_updated()?)
     }
 }

@@ -11,6 +11,7 @@ use kvorum_frontend::watch::WatchCursor;
 use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND, Reply, RequestKind, scan_in};
 use kvorum_node::{ClientOperation, ClientResponse, RangeRead, Replicas, request};
 use kvorum_ring::{PartitionId, Placement};
+use kvorum_wire::v1::ValueType;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -87,7 +88,12 @@ async fn read_page(
         let wanted = limit - page.rows.len() as u32;
         let mut read = request(page.next.as_ref(), wanted);
         let coverage = call.attach_coverage(&mut read);
-        match call.run(kind, read).await {
+        let mut reply = call.run(kind, read).await;
+        if !page.keys_only && reply.as_ref().is_err_and(|error| *error.code == Code::CONFLICT) {
+            let again = request(page.next.as_ref(), wanted);
+            reply = Box::pin(read_around_large_values(call, kind, again)).await;
+        }
+        match reply {
             Ok(reply) => page.add(reply, coverage),
             // Each read counts towards these limits, so starting over might never get further.
             Err(error)
@@ -104,6 +110,44 @@ async fn read_page(
         }
     }
     Ok(page.into_answer())
+}
+
+/// Repeats a read that may have failed on a value above 1 MiB. It asks for roots, which stand for
+/// the values that have pages, and then reads those values whole that are small enough.
+async fn read_around_large_values(
+    call: &Call<'_>,
+    kind: RequestKind,
+    request: ApiRequest,
+) -> Result<Reply, ApiError> {
+    let mut reply = call.run(kind, ApiRequest { with_roots: true, ..request }).await?;
+    let ClientResponse::Page { rows, next, .. } = &mut reply.response else {
+        unreachable!("a range or scan returns a page");
+    };
+    let mut bytes = 0;
+    for (key, listed) in std::mem::take(rows) {
+        if bytes >= PAGE_BYTES {
+            *next = rows.last().map(|(key, _)| key.clone());
+            break;
+        }
+        let mut record = Some(listed.clone());
+        if listed.tag() & ValueType::Root as u8 != 0 {
+            match call.get_record(key.clone()).await {
+                Ok(whole) => record = whole,
+                Err(error) if *error.code == Code::CONFLICT => {}
+                // A shorter page lets the client get further, even under a rate limit.
+                Err(_) if !rows.is_empty() => {
+                    *next = rows.last().map(|(key, _)| key.clone());
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if let Some(record) = record {
+            bytes += record.as_bytes().len();
+            rows.push((key, record));
+        }
+    }
+    Ok(reply)
 }
 
 #[derive(Default)]

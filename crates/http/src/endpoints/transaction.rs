@@ -11,11 +11,11 @@ use super::call::Call;
 use super::json::{cursor_text, journal_row, replicas};
 use crate::error::ApiError;
 use crate::request::body::json_text;
-use crate::request::parameters::{millis, parse_duration};
+use crate::request::parameters::{millis, parse_ttl};
 use crate::response::Answer;
 
 pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
-    let parsed = kvorum_json::parse_transaction(json_text(&call.body)?, parse_duration)
+    let parsed = kvorum_json::parse_transaction(json_text(&call.body)?, parse_ttl)
         .map_err(ApiError::invalid)?;
     let mut transaction = Transaction::default();
     for Condition { key, test } in parsed.conditions {
@@ -36,7 +36,7 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
         .iter()
         .chain(&parsed.otherwise)
         .all(|operation| operation.action == Action::Get);
-    let attempt = if only_reads { None } else { call.attempt(0) };
+    let attempt = if only_reads { None } else { call.attempt(0)? };
     let mut request =
         ApiRequest::transaction(call.keyspace.clone(), call.timeout, transaction, attempt);
     request.bytes = Some(call.body.len());
@@ -62,7 +62,7 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
     Ok(Answer::json(StatusCode::OK, &document))
 }
 
-fn step(Operation { key, action, ttl }: Operation) -> Step {
+fn step(Operation { key, action, ttl, .. }: Operation) -> Step {
     match action {
         Action::Get => Step::get(key),
         Action::Put(value) => Step::put(key, value, ttl.map(millis)),

@@ -1,11 +1,13 @@
-//! Watches as server-sent events. A change is a block of the lines `id` and `data`. A heartbeat has
-//! only the `id`, which moves a client's cursor without giving it an event.
+//! Watches as server-sent events. A change is a block of the lines `id` and `data`. A heartbeat is
+//! an event named `cursor`. It has data too, because some clients ignore the `id` of a block without.
 
 use std::iter;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
+use http::header::ACCEPT;
+use http::request::Parts as RequestHead;
 use kvorum_frontend::watch::{Batch, Chunks, Keys, Parts, WatchRequest};
 use kvorum_journal::Event;
 
@@ -13,11 +15,14 @@ use super::call::Call;
 use super::json::{cursor_text, journal_row, parse_cursor};
 use crate::error::ApiError;
 use crate::request::parameters::exclusive;
-use crate::response::Answer;
+use crate::response::{Answer, EVENTS};
 use crate::routes::parameter::{CURSOR, EVENT_LIMIT, KEY, KEYS_ONLY, LAST_EVENT_ID, PREFIX};
+use crate::routes::{self, Endpoint};
 
 /// Each event repeats the cursor, which can have kilobytes, so a batch is encoded bit by bit.
 const PART_BYTES: usize = 8 << 10;
+/// The lines in the block of a change. A heartbeat has one more, with its name.
+const CHANGE_LINES: usize = 2;
 
 pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
     let parameters = &call.parameters;
@@ -54,9 +59,29 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
     Ok(Answer::events(chunks.boxed()))
 }
 
+/// The response to an `EventSource` whose watch cannot start now, but may later. Any status other
+/// than 200 would close it for good, whereas it reconnects after the end of a stream.
+pub(crate) fn passing_failure(head: &RequestHead, error: &ApiError) -> Option<Answer> {
+    let seconds = error.retry_after()?;
+    let route = routes::find(&head.method, head.uri.path()).ok()?.route;
+    let mut accepted = head.headers.get_all(ACCEPT).iter().filter_map(|it| it.to_str().ok());
+    if route.endpoint != Endpoint::Watch || !accepted.any(|types| types.contains(EVENTS)) {
+        return None;
+    }
+    let block = format!("retry: {}\n{}", u64::from(seconds) * 1000, error_block(error));
+    Some(Answer::events(stream::iter([Bytes::from(block)]).boxed()))
+}
+
+fn error_block(error: &ApiError) -> String {
+    format!("event: error\ndata: {}\n\n", error.to_json())
+}
+
 fn encode(Batch { events, cursor: end }: Batch, keys_only: bool) -> Parts {
     if events.is_empty() {
-        return Box::new(iter::once(format!("id: {}\n\n", cursor_text(&end)).into_bytes()));
+        let cursor = cursor_text(&end);
+        let data = serde_json::json!({"type": "cursor", "cursor": cursor});
+        let block = format!("event: cursor\nid: {cursor}\ndata: {data}\n\n");
+        return Box::new(iter::once(block.into_bytes()));
     }
     let mut within = end.clone();
     let mut events = events.into_iter().peekable();
@@ -116,9 +141,7 @@ impl EventStream {
             // A client discards an unfinished block. Any further line break could finish it, and
             // move the cursor past a change that the client has not got.
             Err(_) if self.is_within_line || self.lines > 0 => None,
-            Err(error) => {
-                Some(format!("event: error\ndata: {}\n\n", ApiError::from(error).to_json()).into())
-            }
+            Err(error) => Some(error_block(&error.into()).into()),
         }
     }
 
@@ -140,7 +163,7 @@ impl EventStream {
     }
 
     fn end_block(&mut self) {
-        let is_change = self.lines > 1;
+        let is_change = self.lines == CHANGE_LINES;
         if is_change && let Some(left) = &mut self.changes_left {
             *left = left.saturating_sub(1);
         }
@@ -156,7 +179,12 @@ mod tests {
 
     use super::*;
 
-    const BLOCKS: &str = "id: 1\n\nid: 2\ndata: {}\n\nid: 3\n\nid: 4\ndata: {}\n\n";
+    const BLOCKS: &str = "event: cursor\nid: 1\ndata: {}\n\nid: 2\ndata: {}\n\n\
+        event: cursor\nid: 3\ndata: {}\n\nid: 4\ndata: {}\n\n";
+
+    fn before(text: &str) -> &str {
+        &BLOCKS[..BLOCKS.find(text).unwrap()]
+    }
 
     /// What a client gets of these chunks, which an error follows.
     async fn received(chunks: &[&'static str], limit: Option<u32>) -> String {
@@ -178,8 +206,8 @@ mod tests {
     async fn a_limit_counts_changes_wherever_the_chunks_end() {
         for cut in 0..BLOCKS.len() {
             let chunks = [&BLOCKS[..cut], &BLOCKS[cut..]];
-            assert_eq!(received(&chunks, Some(0)).await, "id: 1\n\n");
-            assert_eq!(received(&chunks, Some(1)).await, "id: 1\n\nid: 2\ndata: {}\n\n");
+            assert_eq!(received(&chunks, Some(0)).await, before("id: 2"));
+            assert_eq!(received(&chunks, Some(1)).await, before("event: cursor\nid: 3"));
             assert_eq!(received(&chunks, Some(2)).await, BLOCKS);
         }
     }

@@ -13,6 +13,8 @@ pub(super) fn all() -> Map<String, Value> {
     schemas.map(|(name, schema)| (name.to_owned(), schema)).collect()
 }
 
+const INTEGER_PATTERN: &str = r"^[+-]?[0-9]+(\.0*)?$";
+
 type Schemas = Vec<(&'static str, Value)>;
 
 fn scalars() -> Schemas {
@@ -25,8 +27,17 @@ fn scalars() -> Schemas {
             "Duration",
             json!({"type": "string", "pattern": duration, "examples": ["30s", "5m", "2h"]}),
         ),
+        (
+            "Ttl",
+            json!({"anyOf": [
+                reference("Duration"),
+                {"type": "integer", "minimum": 1, "description": "Seconds."},
+                {"type": "string", "pattern": INTEGER_PATTERN},
+            ]}),
+        ),
         ("Level", json!({"anyOf": [{"enum": levels}, replicas]})),
         ("Integer", json!({"type": "integer", "minimum": i64::MIN, "maximum": i64::MAX})),
+        ("IntegerString", json!({"type": "string", "pattern": INTEGER_PATTERN})),
         ("Encoding", json!({"enum": ["utf8", "base64", null], "description": encoding})),
         ("Version", described("string", "A decimal number that rises with every change.")),
         ("Cursor", described("string", "The place from which a watch continues.")),
@@ -35,28 +46,30 @@ fn scalars() -> Schemas {
 }
 
 fn requests() -> Schemas {
-    let ttl = or_null(reference("Duration"));
+    let ttl = or_null(reference("Ttl"));
+    let integer = json!({"anyOf": [reference("Integer"), reference("IntegerString")]});
+    let context = or_null(described("string", "Only in a batch: the causal context of a get."));
     let encoding = reference("Encoding");
     let operation = |name: &str, fields| closed(object(&[name], json!({name: closed(fields)})));
-    let put = json!({"value": {"type": "string"}, "encoding": encoding, "ttl": ttl});
+    let put =
+        json!({"value": {"type": "string"}, "encoding": encoding, "ttl": ttl, "context": context});
     let operations = [
         operation("get", keyed(&[], json!({}))),
         operation("put", keyed(&["value"], put)),
-        operation("delete", keyed(&[], json!({}))),
-        operation("incr", keyed(&[], json!({"by": or_null(reference("Integer")), "ttl": ttl}))),
+        operation("delete", keyed(&[], json!({"context": context}))),
+        operation("incr", keyed(&[], json!({"by": integer, "ttl": ttl}))),
     ];
     let tests = json!({
         "value": {"type": ["string", "null"]},
         "encoding": encoding,
         "version": {"type": ["string", "number", "null"]},
         "absent": {"type": ["boolean", "null"]},
-        "at_least": or_null(reference("Integer")),
+        "at_least": or_null(integer),
     });
     let mut condition = closed(keyed(&[], tests));
     condition["description"] = "It has one of `value`, `version`, `absent` and `at_least`.".into();
     let list = |name| json!({"type": "array", "items": reference(name), "maxItems": MAX_ITEMS});
-    let branches =
-        json!({"if": list("Condition"), "then": list("Operation"), "else": list("Operation")});
+    let branches = json!({"if": list("Condition"), "then": list("Operation"), "else": or_null(list("Operation"))});
     vec![
         ("Operation", json!({"oneOf": operations})),
         ("Condition", condition),
@@ -82,11 +95,15 @@ fn values() -> Schemas {
     change["type"] = json!({"enum": ["put", "delete", "expire"]});
     change["cursor"] = reference("Cursor");
     let entry = json!({"values": array("Value"), "context": {"type": "string"}});
-    let counter = json!({"value": reference("Integer"), "version": reference("Version")});
+    let counter = json!({
+        "value": reference("Integer"),
+        "value_string": reference("IntegerString"),
+        "version": reference("Version"),
+    });
     vec![
         ("Value", object(&["expires_at"], fields("type"))),
         ("Entry", keyed(&[], entry)),
-        ("Counter", keyed(&["value", "version"], counter)),
+        ("Counter", keyed(&["value", "value_string", "version"], counter)),
         ("StepResult", keyed(&[], fields("value_type"))),
         ("Change", keyed(&["type", "version", "cursor"], change)),
     ]
@@ -117,9 +134,14 @@ fn results() -> Schemas {
         "cursor": reference("Cursor"),
         "replicas": reference("Replicas"),
     });
+    let stored = json!({
+        "stored": {"const": true},
+        "version": reference("Version"),
+        "context": {"type": "string"},
+    });
     let outcomes = [
         json!({"allOf": [reference("Entry"), {"required": ["values"]}]}),
-        keyed(&["stored"], json!({"stored": {"const": true}, "version": reference("Version")})),
+        keyed(&["stored"], stored),
         keyed(&["deleted"], json!({"deleted": {"const": true}})),
         reference("Counter"),
         keyed(&["error", "code", "outcome"], error.clone()),

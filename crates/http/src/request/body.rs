@@ -25,6 +25,8 @@ const MEMORY_TICK: Duration = Duration::from_millis(10);
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request that takes no body may have an empty JSON object, which some libraries always send.
+const EMPTY_OBJECT_BYTES: usize = 16;
 /// The most conditions and operations in a body, as in gRPC.
 pub(crate) const MAX_ITEMS: usize = 1000;
 
@@ -42,7 +44,7 @@ pub(crate) enum BodyLimit {
 impl BodyLimit {
     fn bytes(self) -> usize {
         match self {
-            Self::None => 0,
+            Self::None => EMPTY_OBJECT_BYTES,
             Self::Pair { key_bytes, max_bytes } => max_bytes.saturating_sub(key_bytes),
             Self::Json => MAX_REQUEST_BYTES,
         }
@@ -61,10 +63,14 @@ impl BodyLimit {
     }
 }
 
-/// The memory for the bodies of all connections.
+/// The memory for the bodies of all connections. A body reserves it as it arrives, so a stalled one
+/// holds at most twice what it has sent.
 pub(crate) struct Uploads {
     /// A permit stands for a byte.
-    permits: Semaphore,
+    shared: Semaphore,
+    /// The one permit stands for the largest body. Bodies that each hold a part of `shared` could
+    /// otherwise wait for each other, but the one with this permit can always finish.
+    reserve: Semaphore,
     allowance: Arc<Allowance>,
 }
 
@@ -73,13 +79,19 @@ pub(crate) struct Upload<'a> {
     pub(crate) bytes: Bytes,
     /// How long it has waited for memory.
     pub(crate) waited: Duration,
-    permit: Option<(SemaphorePermit<'a>, BodyCharge)>,
+    permits: Vec<SemaphorePermit<'a>>,
+    has_reserve: bool,
+    charge: Option<BodyCharge>,
 }
 
 impl Uploads {
     pub(crate) fn new(memory_budget: u64, allowance: &Arc<Allowance>) -> Self {
         let bytes = (2 * MAX_REQUEST_BYTES).max((memory_budget / MEMORY_SHARE) as usize);
-        Self { permits: Semaphore::new(bytes), allowance: Arc::clone(allowance) }
+        Self {
+            shared: Semaphore::new(bytes - MAX_REQUEST_BYTES),
+            reserve: Semaphore::new(1),
+            allowance: Arc::clone(allowance),
+        }
     }
 
     pub(crate) async fn read(
@@ -100,32 +112,46 @@ impl Uploads {
             if length > most {
                 return Err(limit.exceeded());
             }
-            // Reserve all at once: bodies that each held a part could wait for each other.
-            if length > SMALL_BYTES && upload.permit.is_none() {
+            if length > SMALL_BYTES.max(upload.charge.as_ref().map_or(0, BodyCharge::bytes)) {
+                let capacity = most.min(2 * length);
                 let started = Instant::now();
-                upload.permit = Some(self.reserve(most).await?);
-                upload.waited = started.elapsed();
-                bytes.reserve_exact(most - bytes.len());
+                self.grow(&mut upload, capacity).await?;
+                upload.waited += started.elapsed();
+                bytes.reserve_exact(capacity - bytes.len());
             }
             bytes.extend_from_slice(&chunk);
+        }
+        if matches!(limit, BodyLimit::None) && !matches!(bytes.trim_ascii(), b"" | b"{}") {
+            return Err(limit.exceeded());
         }
         bytes.shrink_to_fit();
         upload.bytes = bytes.into();
         Ok(upload)
     }
 
-    async fn reserve(&self, bytes: usize) -> Result<(SemaphorePermit<'_>, BodyCharge), ApiError> {
-        let reserving = async {
-            let permit = self.permits.acquire_many(bytes as u32).await;
-            let mut charge = BodyCharge::new(&self.allowance);
-            while !charge.has_room_for(bytes) {
+    async fn grow<'a>(&'a self, upload: &mut Upload<'a>, capacity: usize) -> Result<(), ApiError> {
+        let patience = MEMORY_TIMEOUT.saturating_sub(upload.waited);
+        let growing = async {
+            let charge = upload.charge.get_or_insert_with(|| BodyCharge::new(&self.allowance));
+            let more = capacity - charge.bytes();
+            if !upload.has_reserve {
+                let permit = tokio::select! {
+                    biased;
+                    permit = self.shared.acquire_many(more as u32) => permit,
+                    permit = self.reserve.acquire() => {
+                        upload.has_reserve = true;
+                        permit
+                    }
+                };
+                upload.permits.push(permit.expect("the semaphores are never closed"));
+            }
+            while !charge.has_room_for(more) {
                 sleep(MEMORY_TICK).await;
             }
-            charge.add(bytes);
-            (permit.expect("the semaphore is never closed"), charge)
+            charge.add(more);
         };
-        match timeout(MEMORY_TIMEOUT, reserving).await {
-            Ok(reserved) => Ok(reserved),
+        match timeout(patience, growing).await {
+            Ok(()) => Ok(()),
             Err(_) => Err(ApiError::new(
                 &Code::OVERLOADED,
                 "too many large requests are arriving; try again, or use another node",
@@ -180,6 +206,7 @@ pub(crate) fn json_text(body: &[u8]) -> Result<&str, ApiError> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::future::join_all;
     use futures_util::stream::{self, StreamExt as _};
     use http_body::Frame;
     use http_body_util::{Full, StreamBody};
@@ -210,15 +237,29 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn stalled_bodies_hold_up_only_large_ones_and_only_for_a_while() {
+    async fn stalled_bodies_hold_only_what_they_have_sent_and_only_for_a_while() {
         let uploads = Uploads::new(0, &Allowance::new(0));
         let large = SMALL_BYTES + 1;
-        let bodies = [stalled(large), stalled(large), whole(large), whole(SMALL_BYTES)];
-        let results = futures_util::future::join_all(bodies.map(|body| read(&uploads, body))).await;
-        assert_eq!(
-            results,
-            [Err("incomplete"), Err("incomplete"), Err("overloaded"), Ok(SMALL_BYTES)]
-        );
+        let half = MAX_REQUEST_BYTES / 2;
+        for (sent, expected) in [(large, Ok(large)), (half, Err("overloaded"))] {
+            let bodies = [stalled(sent), stalled(sent), whole(large), whole(SMALL_BYTES)];
+            let results = join_all(bodies.map(|body| read(&uploads, body))).await;
+            assert_eq!(results, [Err("incomplete"), Err("incomplete"), expected, Ok(SMALL_BYTES)]);
+        }
         assert_eq!(read(&uploads, whole(large)).await, Ok(large));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn bodies_that_arrive_together_do_not_wait_for_each_other_for_ever() {
+        let uploads = Uploads::new(0, &Allowance::new(0));
+        let in_parts = || {
+            let parts = stream::iter(0..64).then(|_| async {
+                sleep(Duration::from_millis(1)).await;
+                Ok(Frame::data(vec![0; MAX_REQUEST_BYTES / 64].into()))
+            });
+            StreamBody::new(parts).boxed_unsync()
+        };
+        let results = join_all((0..8).map(|_| read(&uploads, in_parts()))).await;
+        assert_eq!(results, [Ok(MAX_REQUEST_BYTES); 8]);
     }
 }

@@ -7,33 +7,31 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Bytes;
+use http::HeaderMap;
+use http::header::{CONTENT_ENCODING, IF_UNMODIFIED_SINCE, TRANSFER_ENCODING};
 use http::request::Parts;
 use kvorum_cluster::Consistency;
 use kvorum_frontend::{DEFAULT_TIMEOUT, MAX_SCAN_BOUND};
-use kvorum_node::strong::Condition;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::routes::parameter::{
-    CONTEXT, IF_ABSENT, IF_MATCH, NO_TTL, Parameter, SLOPPY, STRICT, Syntax, TIMEOUT, TTL,
+    CONTEXT, IF_MATCH, IF_NONE_MATCH, NO_TTL, Parameter, SLOPPY, STRICT, Syntax, TIMEOUT, TTL,
 };
 use crate::routes::{Route, percent_decode};
 
 /// A shard allows no request more.
 const MAX_TIMEOUT: Duration = Duration::from_secs(300);
 /// A write that ignored one of these headers would do something else than its client means.
-const BINDING_HEADERS: [&str; 6] = [
-    IF_MATCH.name,
-    IF_ABSENT.name,
-    CONTEXT.name,
-    "if-unmodified-since",
-    "content-range",
-    "content-encoding",
-];
+const BINDING_HEADERS: [&str; 5] =
+    [IF_MATCH.name, IF_NONE_MATCH.name, CONTEXT.name, "if-unmodified-since", "content-range"];
 
 pub(crate) struct Parameters(Vec<(&'static str, Bytes)>);
 
 impl Parameters {
     pub(crate) fn parse(route: &Route, head: &Parts) -> Result<Self, ApiError> {
+        if !head.method.is_safe() {
+            check_encodings(&head.headers)?;
+        }
         let mut parameters = Self(Vec::new());
         let in_query = route.parameters.iter().filter(|known| known.syntax != Syntax::Header);
         for pair in head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty())
@@ -54,6 +52,8 @@ impl Parameters {
         for (name, value) in &head.headers {
             if let Some(known) = in_headers.clone().find(|known| known.name == name.as_str()) {
                 parameters.add(known, Bytes::copy_from_slice(value.as_bytes()))?;
+            } else if name == IF_UNMODIFIED_SINCE && head.headers.contains_key(IF_MATCH.name) {
+                // The tag takes the place of the date (RFC 9110, section 13.1.4).
             } else if !head.method.is_safe() && BINDING_HEADERS.contains(&name.as_str()) {
                 let why = format!("this request does not support the header {name}; omit it");
                 return Err(ApiError::invalid(why));
@@ -63,10 +63,14 @@ impl Parameters {
     }
 
     fn add(&mut self, parameter: &Parameter, value: Bytes) -> Result<(), ApiError> {
-        if self.get(parameter).is_some() {
-            return Err(invalid(parameter, "it is given twice"));
+        match self.0.iter_mut().find(|(name, _)| *name == parameter.name) {
+            None => self.0.push((parameter.name, value)),
+            // A list may be spread over several lines (RFC 9110, section 5.3).
+            Some((_, list)) if [&IF_MATCH, &IF_NONE_MATCH].contains(&parameter) => {
+                *list = [&list[..], b",", &value].concat().into();
+            }
+            Some(_) => return Err(invalid(parameter, "it is given twice")),
         }
-        self.0.push((parameter.name, value));
         Ok(())
     }
 
@@ -114,7 +118,7 @@ impl Parameters {
 
     /// `None` stands for the keyspace's default, and 0 for no expiry.
     pub(crate) fn ttl_ms(&self) -> Result<Option<u64>, ApiError> {
-        match (self.parse_with(&TTL, parse_duration)?, self.flag(&NO_TTL)?) {
+        match (self.parse_with(&TTL, parse_ttl)?, self.flag(&NO_TTL)?) {
             (Some(_), true) => Err(exclusive(&TTL, &NO_TTL)),
             (None, true) => Ok(Some(0)),
             (ttl, false) => Ok(ttl.map(millis)),
@@ -132,33 +136,44 @@ impl Parameters {
 
     /// The causal context, which is empty without the header.
     pub(crate) fn context(&self) -> Result<Bytes, ApiError> {
-        let Some(text) = self.get(&CONTEXT) else { return Ok(Bytes::new()) };
-        match BASE64_URL_SAFE_NO_PAD.decode(text) {
-            Ok(context) if !context.is_empty() => Ok(context.into()),
-            _ => Err(invalid(&CONTEXT, "pass the one that a get has returned")),
-        }
-    }
-
-    pub(crate) fn condition(&self) -> Result<Option<Condition>, ApiError> {
-        let version = self.parse_with(&IF_MATCH, |tag| {
-            version_of_etag(tag).ok_or("expected one ETag, as a get in a strong keyspace returns")
-        })?;
-        match (version, self.get(&IF_ABSENT)) {
-            (Some(_), Some(_)) => Err(exclusive(&IF_MATCH, &IF_ABSENT)),
-            (None, Some(tag)) if tag == "*" => Ok(Some(Condition::Absent)),
-            (None, Some(_)) => Err(invalid(&IF_ABSENT, "a write takes only `*`")),
-            (version, None) => Ok(version.map(Condition::Version)),
-        }
+        Ok(self.parse_with(&CONTEXT, parse_context)?.unwrap_or_default())
     }
 }
 
-/// A proxy that compresses a response marks its tag as weak. The version is exact nevertheless.
-pub(crate) fn version_of_etag(tag: &str) -> Option<u64> {
-    tag.trim().trim_start_matches("W/").trim_matches('"').parse().ok()
+/// A node stores bytes as they come, so an encoded body would be stored undecoded.
+fn check_encodings(headers: &HeaderMap) -> Result<(), ApiError> {
+    let has_only = |name, coding: &str| {
+        headers.get_all(name).iter().all(|it| it.as_bytes().eq_ignore_ascii_case(coding.as_bytes()))
+    };
+    if !has_only(TRANSFER_ENCODING, "chunked") {
+        let why = "the only Transfer-Encoding is `chunked`; send the body uncompressed";
+        return Err(ApiError::new(&Code::TRANSFER_ENCODED, why));
+    }
+    if !has_only(CONTENT_ENCODING, "identity") {
+        let why = "a node decodes no Content-Encoding; omit the header to store the body as it is";
+        return Err(ApiError::new(&Code::CONTENT_ENCODED, why));
+    }
+    Ok(())
+}
+
+pub(crate) fn parse_context(text: &str) -> Result<Bytes, &'static str> {
+    match BASE64_URL_SAFE_NO_PAD.decode(text) {
+        Ok(context) if !context.is_empty() => Ok(context.into()),
+        _ => Err("pass the one that a get or a put has returned"),
+    }
+}
+
+/// A bare number means seconds, as in Redis, memcached and DNS. For a timeout it could as well mean
+/// milliseconds, so [`parse_duration`] refuses it.
+pub(crate) fn parse_ttl(text: &str) -> Result<Duration, String> {
+    match kvorum_json::parse_integer(text) {
+        Ok(seconds) => parse_duration(&format!("{seconds}s")),
+        Err(_) => parse_duration(text),
+    }
 }
 
 /// Parses a duration of at least a millisecond.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+fn parse_duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(_) if text.contains('M') => Err("M is ambiguous; write m for minutes, or months".into()),
         Ok(duration) if millis(duration) > 0 => Ok(duration),

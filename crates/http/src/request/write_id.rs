@@ -10,8 +10,8 @@ use std::str::FromStr;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Buf as _;
 use kvorum_frontend::{Host, random};
-use kvorum_node::Attempt;
 use kvorum_node::strong::ClientAnchor;
+use kvorum_node::{Attempt, Issue};
 use kvorum_record::ActorId;
 
 use crate::error::{ApiError, Code};
@@ -19,6 +19,8 @@ use crate::request::parameters::millis;
 
 /// The text has five numbers and their checksum.
 const FIELDS: usize = 6;
+pub(crate) const REMEDY: &str = "no node has issued this id, so none could tell a new write from a \
+    forgotten one; get an id from POST /v1/id, and send it with every attempt";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WriteId {
@@ -54,14 +56,18 @@ impl WriteId {
     /// The attempt of a request's operation with this index.
     pub(crate) fn attempt(self, index: usize, host: &dyn Host) -> Attempt {
         // Clients and proxies repeat a request unchanged, so any request may be a retry. A retry
-        // runs only where a node can prove that no other attempt has run, or will. Only the issuing
-        // process uses the age for that.
+        // runs only where a node can prove that no other attempt has run, or will: by the anchor in
+        // a strong keyspace, and elsewhere by `origin`. Neither proof uses the age.
         let age_ms = millis(host.elapsed()).saturating_sub(self.issued_ms);
         Attempt {
             id: self.number.wrapping_add(index as u64),
             retried_after_ms: Some(age_ms),
-            first_asked: Some(self.process),
+            first_asked: None,
         }
+    }
+
+    pub(crate) fn origin(self) -> Issue {
+        Issue { process: self.process, at_ms: self.issued_ms }
     }
 }
 
@@ -79,7 +85,6 @@ impl FromStr for WriteId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const REMEDY: &str = "get an id from POST /v1/id, and send it with every attempt";
         let text = text.trim_matches('"');
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
         if bytes.len() != FIELDS * size_of::<u64>() {

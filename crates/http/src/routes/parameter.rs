@@ -14,6 +14,8 @@ pub(crate) enum Syntax {
     Text,
     Flag,
     Duration,
+    /// A duration, or a number of seconds.
+    Ttl,
     Level,
     Count,
     Integer,
@@ -36,8 +38,11 @@ pub(crate) const STRICT: Parameter = parameter(
 );
 pub(crate) const SLOPPY: Parameter =
     parameter("sloppy", Syntax::Flag, "Uses fallback nodes for unreachable replicas.");
-pub(crate) const TTL: Parameter =
-    parameter("ttl", Syntax::Duration, "The time to live. An existing counter keeps its own.");
+pub(crate) const TTL: Parameter = parameter(
+    "ttl",
+    Syntax::Ttl,
+    "The time to live, also in seconds. An existing counter keeps its own.",
+);
 pub(crate) const NO_TTL: Parameter =
     parameter("no_ttl", Syntax::Flag, "Never expires, even if the keyspace has a default TTL.");
 pub(crate) const AMOUNT: Parameter =
@@ -65,12 +70,16 @@ pub(crate) const CONTEXT: Parameter = parameter(
     Syntax::Header,
     "The context of the get whose values this replaces.",
 );
-pub(crate) const IF_MATCH: Parameter =
-    parameter("if-match", Syntax::Header, "Writes only if the key has this ETag.");
-pub(crate) const IF_ABSENT: Parameter =
-    parameter("if-none-match", Syntax::Header, "With `*`, writes only if the key does not exist.");
-pub(crate) const IF_CHANGED: Parameter =
-    parameter("if-none-match", Syntax::Header, "Omits the value if it has one of these ETags.");
+pub(crate) const IF_MATCH: Parameter = parameter(
+    "if-match",
+    Syntax::Header,
+    "Requires one of these ETags or, with `*`, that the key exists.",
+);
+pub(crate) const IF_NONE_MATCH: Parameter = parameter(
+    "if-none-match",
+    Syntax::Header,
+    "Requires none of these ETags or, with `*`, that the key does not exist.",
+);
 pub(crate) const WRITE_ID: Parameter = parameter(
     "idempotency-key",
     Syntax::Header,

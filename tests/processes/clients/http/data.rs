@@ -6,10 +6,10 @@ use super::{Connection, create_keyspace};
 use crate::clients::SMALL;
 use crate::harness::{Cluster, REDIS, SharedCluster, kvctl, now_ms};
 
-static CLUSTER: SharedCluster =
+pub(super) static CLUSTER: SharedCluster =
     SharedCluster::new(|| Cluster::start(1, &[&SMALL[..], &REDIS].concat()));
 
-fn connect(cluster: &Cluster, new_keyspace: &str) -> Connection {
+pub(super) fn connect(cluster: &Cluster, new_keyspace: &str) -> Connection {
     create_keyspace(cluster, new_keyspace);
     Connection::to(cluster.node("n1"))
 }
@@ -55,7 +55,8 @@ fn a_mistake_is_rejected_and_changes_nothing() {
     let made_up_id = format!("idempotency-key: {}", "0f".repeat(32));
     for (line, header, status) in [
         ("PUT kv/typos/k?tll=1h", None, 400),
-        ("PUT kv/typos/k?ttl=30", None, 400),
+        ("PUT kv/typos/k?ttl=0", None, 400),
+        ("PUT kv/typos/k?timeout=30", None, 400),
         ("PUT kv/typos/k?ttl=5M", None, 400),
         ("PUT kv/typos/k?ttl=0s", None, 400),
         ("PUT kv/typos/k?ttl=1h&ttl=2h", None, 400),
@@ -63,7 +64,7 @@ fn a_mistake_is_rejected_and_changes_nothing() {
         ("PUT kv/typos/k?w=most", None, 400),
         ("PUT kv/typos/k?w=all", Some("if-none-match: *"), 400),
         ("PUT kv/typos/k", Some("if-match: "), 400),
-        ("PUT kv/typos/k", Some("if-none-match: \"1\""), 400),
+        ("PUT kv/typos/k", Some("if-none-match: \"1"), 400),
         ("PUT kv/typos/k", Some("kvorum-context: "), 400),
         ("PUT kv/typos/k", Some("idempotency-key: mine"), 400),
         ("PUT kv/typos/k", Some("content-range: bytes 1-1/2"), 400),

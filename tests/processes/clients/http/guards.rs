@@ -37,11 +37,24 @@ fn each_request_of_a_connection_has_its_own_user_with_present_rights_and_limits(
         http.ask(line, &[&stranger], "").expect(403);
         http.ask(line, &["authorization: Bearer wrong"], "").expect(401);
     }
+    let too_large = "PUT /v1/kv/bank/k HTTP/1.1\r\ncontent-length: 3000000";
+    for (user, status) in [(&reader, 403), (&writer, 413)] {
+        let mut http = Connection::to(secured.cluster.node("n1"));
+        http.write(format!("{too_large}\r\n{user}\r\n\r\n"));
+        http.receive_head().expect(status);
+    }
     secured.admin("user limit stranger --requests 1");
     let limited = wait_for("the rate limit", || {
         Some(http.ask("GET kv/default/k", &[&stranger], "")).filter(|got| got.status == 429)
     });
     assert!(limited.headers.contains_key("retry-after"));
+    // Any status but 200 would close an `EventSource` for good.
+    secured.admin("user grant stranger --read bank");
+    wait_for("a watch that the rate limit refuses", || {
+        let headers = [&stranger, "accept: text/event-stream"];
+        let watch = http.ask("GET watch/bank?limit=0", &headers, "").expect(200);
+        watch.events().into_iter().find(|event| event["code"] == "rate_limited")
+    });
     wait_for("the audit log", || {
         let log = fs::read_to_string(secured.secrets.path("audit.log")).ok()?;
         log.lines().position(|line| line.contains("writer") && line.contains("increment"))
@@ -89,7 +102,7 @@ fn input_beyond_a_limit_is_refused_before_its_end() {
         (format!("{put}cookie: {filler}"), 431),
         // Their number is checked at the end of the head, which is within its size limit.
         (format!("{put}{}\r\n", "a: b\r\n".repeat(200)), 431),
-        (format!("GET /v1/kv/default/{filler}"), 431),
+        (format!("GET /v1/kv/default/{filler}"), 414),
     ] {
         let mut http = Connection::to(cluster.node("n1"));
         http.write(unfinished);

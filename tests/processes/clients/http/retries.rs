@@ -14,14 +14,14 @@ fn new_id(http: &mut Connection) -> String {
 #[ignore = "cargo xtask ci runs it"]
 fn a_repeated_put_does_not_undo_a_later_one_in_any_mode() {
     let cluster = Cluster::start(3, &SMALL);
+    cluster.wait_until_healthy();
     for mode in ["strong", "causal", "lww"] {
         create_keyspace(&cluster, &format!("{mode} --mode {mode}"));
         let put = format!("PUT kv/{mode}/k");
         let mut http = Connection::to(cluster.node("n1"));
-        // In its first second, a process cannot vouch for an id.
-        let id = wait_for("the first write", || {
-            Some(new_id(&mut http)).filter(|id| http.ask(&put, &[id], "first").status == 204)
-        });
+        // A load balancer sends the two requests to different nodes.
+        let id = new_id(&mut Connection::to(cluster.node("n2")));
+        http.ask(&put, &[&id], "first").expect(204);
         http.ask(&format!("DELETE kv/{mode}/k"), &[], "").expect(204);
         // With another body, it is another write.
         http.ask(&put, &[&id], "second").expect(204);

@@ -61,7 +61,7 @@ fn parse(text: &str) -> Result<Transaction, String> {
     Ok(transaction)
 }
 
-fn step(Operation { key, action, ttl }: Operation) -> Step {
+fn step(Operation { key, action, ttl, .. }: Operation) -> Step {
     match action {
         Action::Get => Step::get(key),
         Action::Put(value) => Step::put(key, value).ttl(ttl),

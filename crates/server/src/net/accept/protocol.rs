@@ -18,6 +18,10 @@ pub(super) const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const WRONG_PROTOCOL: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
       this port speaks gRPC; use kvctl, or the HTTP port for /readyz\n";
+/// The response to an HTTP method that the port's HTTP API does not know (RFC 9110, section 9.1).
+const UNKNOWN_METHOD: &[u8] =
+    b"HTTP/1.1 501 Not Implemented\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
+      the HTTP API has no such method; see /v1/openapi.json\n";
 /// The response to a Redis client on a gRPC port.
 const NOT_REDIS: &[u8] =
     b"-ERR this port speaks gRPC; connect to the node's Redis port, which --redis-listen sets \
@@ -78,8 +82,15 @@ pub(super) async fn read_opening(
             break;
         }
     }
-    // A Redis command is an array, and so starts with an asterisk.
-    say_last(socket, if buffer[0] == b'*' { NOT_REDIS } else { WRONG_PROTOCOL }).await;
+    let has_http = guests.iter().any(|guest| guest.sharing.first_bytes.contains(&&b"GET "[..]));
+    let method = buffer.iter().take_while(|byte| byte.is_ascii_alphabetic() || **byte == b'-');
+    let response = match &buffer[method.count()..] {
+        // A Redis command is an array, and so starts with an asterisk.
+        _ if buffer[0] == b'*' => NOT_REDIS,
+        [b' ', b'/' | b'*', ..] if has_http => UNKNOWN_METHOD,
+        _ => WRONG_PROTOCOL,
+    };
+    say_last(socket, response).await;
     None
 }
 
