@@ -1,6 +1,8 @@
 //! Other programs as clients of a node: stock gRPC, HTTP and Python.
 
 mod bulk;
+#[cfg(feature = "slow")]
+mod faults;
 mod http;
 #[cfg(feature = "slow")]
 mod pages;

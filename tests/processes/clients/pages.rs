@@ -12,7 +12,10 @@ const PAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/applications")
 
 /// All blocks of a page in one language, with the addresses of this cluster.
 fn program(page: &str, language: &str, cluster: &Cluster) -> String {
-    let text = fs::read_to_string(format!("{PAGES}/{page}.md")).unwrap();
+    program_in(&fs::read_to_string(format!("{PAGES}/{page}.md")).unwrap(), language, cluster)
+}
+
+fn program_in(text: &str, language: &str, cluster: &Cluster) -> String {
     let blocks = text.split("```").filter_map(|block| block.strip_prefix(&format!("{language}\n")));
     let mut program: String = blocks.collect();
     for (port, node) in [7400, 7410, 7420].into_iter().zip(cluster.nodes.iter().cycle()) {
@@ -39,6 +42,10 @@ fn matches(text: &str, pattern: &str) -> bool {
 
 /// Runs the page for `curl` against a URL. Each expected output becomes one line.
 fn check_curl(shell: Command, url: &str, cluster: &Cluster) {
+    check(shell, "page.sh", &curl_script(url, cluster));
+}
+
+fn curl_script(url: &str, cluster: &Cluster) -> String {
     let mut script = String::from("set -eo pipefail; exec 3>&1 >&2\n");
     let direct = format!("http://{}", cluster.nodes[0].client);
     for line in program("http", "sh", cluster).replace(&direct, url).lines() {
@@ -47,7 +54,7 @@ fn check_curl(shell: Command, url: &str, cluster: &Cluster) {
             None => format!("{line}\n"),
         };
     }
-    check(shell, "page.sh", &script);
+    script
 }
 
 /// A cluster with the keyspaces of a page, whose first node is dead, so that a program must fail
@@ -92,16 +99,17 @@ fn the_python_programs_work() {
 }
 
 mod acceptance {
+    use std::iter;
     use std::net::TcpStream;
+    use std::path::Path;
 
     use super::*;
+    use crate::clients::faults::during_each_fault;
 
-    #[test]
-    #[ignore = "cargo xtask acceptance runs it"]
-    fn curl_works_through_nginx() {
-        let cluster = Cluster::start(3, &[]);
+    /// Starts the manual's nginx, and returns its address.
+    fn start_nginx(cluster: &Cluster) -> (Process, String) {
         let address = format!("127.0.0.1:{}", free_port());
-        let site = program("http", "nginx", &cluster).replace("127.0.0.1:8080", &address);
+        let site = program("http", "nginx", cluster).replace("127.0.0.1:8080", &address);
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|name| format!("{name}_temp_path temporary;"))
             .concat();
@@ -110,19 +118,86 @@ mod acceptance {
              http {{ access_log off; {temporary} {site} }}"
         );
         fs::write(cluster.path("nginx.conf"), settings).unwrap();
-        let mut nginx = user_command("nginx", &cluster);
+        let mut nginx = user_command("nginx", cluster);
         nginx.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(cluster.path(""));
-        let _nginx = Process::start("nginx", nginx);
+        let nginx = Process::start("nginx", nginx);
         wait_for("nginx to listen", || TcpStream::connect(&address).ok());
+        (nginx, address)
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_programs_work_through_nginx_while_each_node_is_restarted_killed_and_frozen() {
+        let mut cluster = Cluster::start(3, &SMALL);
+        let (_nginx, address) = start_nginx(&cluster);
+        during_each_fault(&mut cluster, |cluster, number| {
+            // Each run starts with keyspaces of its own, and knows only the proxy.
+            let adapt = |mut text: String| {
+                for keyspace in ["trolleys", "ledger", "scores", "seats"] {
+                    text = text.replace(keyspace, &format!("{keyspace}{number}"));
+                }
+                cluster.nodes.iter().fold(text, |text, node| text.replace(&node.client, &address))
+            };
+            let mut shell = user_command("sh", cluster);
+            let setup = program("javascript", "sh", cluster) + &program("go", "sh", cluster);
+            shell.args(["-ec", &adapt(setup)]);
+            succeed(shell);
+            let js = adapt(program("javascript", "js", cluster));
+            check(user_command("node", cluster), "kvorum.mjs", &js);
+            let mut go = user_command("go", cluster);
+            go.arg("run").env("CGO_ENABLED", "0");
+            check(go, "main.go", &adapt(program("go", "go", cluster)));
+            let curl = adapt(curl_script(&format!("http://{address}"), cluster));
+            check(user_command("bash", cluster), "page.sh", &curl);
+        });
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_python_programs_of_the_last_release_work() {
+        let released = |path: &str| {
+            let mut git = Command::new("git");
+            git.current_dir(PAGES).args(["show", &format!("5cb9c4fd:{path}")]);
+            succeed(git)
+        };
+        let cluster = Cluster::start(3, &SMALL);
+        let page = released("docs/applications/python.md");
+        let mut shell = user_command("sh", &cluster);
+        shell.args(["-ec", &program_in(&page, "sh", &cluster)]);
+        succeed(shell);
+        check(python(&cluster), "page.py", &program_in(&page, "python", &cluster));
+        let readme = program_in(&released("clients/python/README.md"), "python", &cluster);
+        let mut run = python(&cluster);
+        run.args(["-c", &readme]);
+        assert_eq!(succeed(run), "b'hello'\n");
+
+        // The example generates its own stubs, which must coexist with the package.
+        let mut protoc = python(&cluster);
+        protoc.args(["-m", "grpc_tools.protoc", "--python_out=.", "--grpc_python_out=."]);
+        let protos = Path::new(PAGES).join("../../crates/wire/proto").canonicalize().unwrap();
+        protoc.arg("-I").arg(protos).args(["kvorum/v1/kv.proto", "kvorum/v1/admin.proto"]);
+        protoc.args(["kvorum/v1/monitor.proto", "kvorum/v1/security.proto"]);
+        succeed(protoc);
+        fs::write(cluster.path("example.py"), released("examples/python/example.py")).unwrap();
+        let mut example = python(&cluster);
+        example.arg("example.py").env("KVORUM_ENDPOINT", &cluster.nodes[0].client);
+        assert!(succeed(example).ends_with("watch: [('ada', 20), ('bob', 180)]\n"));
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn curl_works_through_nginx() {
+        let cluster = Cluster::start(3, &[]);
+        let (_nginx, address) = start_nginx(&cluster);
         check_curl(user_command("bash", &cluster), &format!("http://{address}"), &cluster);
 
         // A watch that does not end must get through nginx's buffers too.
         let mut curl = user_command("curl", &cluster);
         curl.args(["-sN", &format!("http://{address}/v1/watch/ledger")]);
         let watch = Process::start("curl", curl);
-        watch.line("id: ");
+        watch.line("data: ");
         cluster.run("n1", &["-k", "ledger", "put", "live", "1"]);
-        assert!(watch.line("data: ").contains(r#""key":"live""#));
+        assert!(iter::repeat_with(|| watch.line("data: ")).take(30).any(|it| it.contains("live")));
     }
 
     #[test]

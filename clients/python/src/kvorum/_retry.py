@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+from ._anchor import Anchoring
 from ._errors import (
     Error,
     IndeterminateError,
@@ -24,7 +25,7 @@ from ._io import Io, backoff
 from ._nodes import Nodes, Route
 from ._pool import MAX_SESSIONS, Node, Pool
 from ._proto import kv_pb2
-from ._session import PROBE_ID, VERSIONS_PER_SECOND, Session
+from ._session import PROBE_ID, Session
 from ._stream import EndedError
 
 _GRACE = 0.25
@@ -38,9 +39,6 @@ _MIN_ATTEMPT = 0.5
 """With less time, a write could become indeterminate although the cluster has recovered."""
 _MAX_UNRESOLVED = 3
 """Outside strong keyspaces, other nodes can only confirm a write. So many may fail to do so."""
-_MAX_ANCHOR_RENEWALS = 3
-_MAX_ANCHOR_LEAD = 20 * VERSIONS_PER_SECOND
-"""After a restart, versions run ahead of the clock. Every partition accepts this much."""
 _STRONG_ACTOR = 0
 _STRONG_KINDS = frozenset(["compare_and_set", "increment", "transact"])
 _UNMEASURED_KINDS = frozenset(["scan", "range", "transact"])
@@ -69,9 +67,6 @@ class Call:
     _pauses: Iterator[float] | None = None
     _retry_after = 0.0
     _unresolved = 0
-    _renewals = 0
-    _renewed_version = 0
-    _offered_version = 0
     _has_reconnected = False
     _is_first_attempt = True
 
@@ -106,6 +101,7 @@ class Call:
         self._doubts: dict[int, IndeterminateError] = {}
         """For each write that may have been applied, the error of the first such attempt."""
         self._failures: dict[Node, Error] = {}
+        self._anchoring = Anchoring(nodes)
         if is_write:
             ids = struct.iter_unpack("Q", os.urandom(8 * len(operations)))
             for operation, (number,) in zip(operations, ids, strict=True):
@@ -244,7 +240,7 @@ class Call:
     def _prepare(self, session: Session, now: float, timeout: float) -> kv_pb2.SessionRequest:
         timeout_ms = max(1, int(timeout * 1000))
         asked_ms = session.asked_ms(now)
-        anchor = self._choose_anchor(session, now) if self._is_write else None
+        anchor = self._anchoring.choose(session, now) if self._is_write else None
         for index in self._open:
             operation = self._operations[index]
             operation.timeout_ms = timeout_ms
@@ -341,10 +337,10 @@ class Call:
         """Notes the keyspace's mode, and the version of a write."""
         if self._kind in _STRONG_KINDS:
             self._nodes.note_strong(self._keyspace)
-            self._follow(result.version)
+            self._anchoring.follow(result.version)
             return
         if self._is_write:
-            self._follow(result.timestamp)
+            self._anchoring.follow(result.timestamp)
             actor = result.actor
         elif self._kind == "get" and result.versions:
             actor = result.versions[0].actor
@@ -393,9 +389,7 @@ class Call:
             elif not (has_progressed and refusal.kind == refusal.OVERLOADED):
                 steps.add(_Next.OTHER_NODE)
         if stale_version is not None:
-            self._renewals += 1
-            self._renewed_version = stale_version
-            self._follow(stale_version)
+            self._anchoring.renew(stale_version)
         if is_unresolved and not self._is_strong:
             self._unresolved += 1
         if self._retry_after:
@@ -475,21 +469,3 @@ class Call:
 
     def _grown(self, seconds: float, node: Node) -> float:
         return seconds * (1 << self._silences.get(node, 0)) if self._silences else seconds
-
-    def _choose_anchor(self, session: Session, now: float) -> tuple[int, int] | None:
-        offered = session.anchor(now)
-        if offered is None or self._renewals > _MAX_ANCHOR_RENEWALS:
-            return None
-        epoch, self._offered_version = offered
-        if self._renewals:
-            return epoch, self._renewed_version
-        if self._is_slightly_ahead(self._nodes.newest_version):
-            return epoch, self._nodes.newest_version
-        return offered
-
-    def _follow(self, version: int) -> None:
-        if self._is_slightly_ahead(version):
-            self._nodes.newest_version = max(self._nodes.newest_version, version)
-
-    def _is_slightly_ahead(self, version: int) -> bool:
-        return 0 < version - self._offered_version <= _MAX_ANCHOR_LEAD

@@ -47,7 +47,71 @@ fn it_logs_in_with_a_token_or_a_certificate_and_waits_for_a_rate_limit() {
 }
 
 mod acceptance {
+    use std::fs;
+
     use super::*;
+    use crate::clients::faults::during_each_fault;
+    use crate::harness::Network;
+
+    /// A Python that can import the test's scripts, and the manual's cart as the module `cart`.
+    fn with_cart(mut python: Command, cluster: &Cluster) -> Command {
+        let page = fs::read_to_string(format!("{PROJECT}/docs/applications/python.md")).unwrap();
+        let block = page.split("```").find(|block| block.contains("class Device")).unwrap();
+        fs::write(cluster.path("cart.py"), block.strip_prefix("python\n").unwrap()).unwrap();
+        let package = Path::new(PROJECT).join("clients/python/src");
+        let path = std::env::join_paths([package, SCRIPTS.into(), cluster.path("")]).unwrap();
+        python.env("PYTHONPATH", path).env("PYTHONDONTWRITEBYTECODE", "1");
+        python
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_manuals_cart_keeps_the_removals_of_both_sides_of_a_partition() {
+        let network = Network::new();
+        let cluster = Cluster::behind(&network, 3, &SMALL);
+        cluster.run("n1", &["keyspace", "create", "carts", "--mode=causal", "-r=one", "-w=one"]);
+        let step = |name: &str| {
+            let mut script = with_cart(python(&cluster), &cluster);
+            script.args(["-m", "partitioned_cart", name]);
+            succeed(script);
+        };
+        step("before");
+        network.cut(&["n1"], &["n2", "n3"]);
+        step("during");
+        network.heal();
+        cluster.wait_until_up(3);
+        step("after");
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn a_shop_under_gunicorn_and_uvicorn_is_exact_through_restarts_kills_and_freezes() {
+        let mut cluster = Cluster::start(3, &SMALL);
+        let mut install = user_command("sh", &cluster);
+        let script =
+            "python3 -m venv venv && venv/bin/pip install flask gevent gunicorn uvicorn $0";
+        install.args(["-c", script, &format!("{PROJECT}/clients/python")]);
+        succeed(install);
+        cluster.run("n1", &["keyspace", "create", "carts", "--mode=causal"]);
+        cluster.run("n1", &["keyspace", "create", "bank", "--mode=strong", "--placement=single"]);
+
+        let (draft, phase) = (cluster.path("draft"), cluster.path("phase"));
+        let begin = |name: &str| {
+            fs::write(&draft, name).unwrap();
+            fs::rename(&draft, &phase).unwrap();
+        };
+        begin("0");
+        let mut load = with_cart(user_command(cluster.path("venv/bin/python"), &cluster), &cluster);
+        load.args(["-m", "shop_load"]);
+        let mut load = Process::start("shop_load.py", load);
+        load.line("phase 0 done");
+        during_each_fault(&mut cluster, |_, number| {
+            begin(&number.to_string());
+            load.line(&format!("phase {number} done"));
+        });
+        begin("end");
+        assert!(load.wait().success());
+    }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
