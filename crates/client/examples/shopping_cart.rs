@@ -3,8 +3,8 @@
 //!
 //! A union of the siblings would bring removed items back. So each device numbers its additions,
 //! and the cart notes the last number that it has seen of each device. A line that a sibling has
-//! seen but lacks was removed there. This is an observed-remove set without tombstones, so the value
-//! does not grow with its removals.
+//! seen but lacks was removed there. This is an observed-remove set without tombstones, so the
+//! value does not grow with its removals.
 //!
 //! Usage: `cargo run --example shopping_cart -- HOST:PORT`
 

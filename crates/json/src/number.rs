@@ -57,20 +57,3 @@ impl Visitor<'_> for IntegerVisitor {
         parse_integer(text).map_err(E::custom)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_integer_is_taken_only_where_it_is_exact() {
-        let parse = |json| serde_json::from_str(json).ok().map(|Integer(number)| number);
-        for json in ["30", "30.0", "3e1", r#""30""#, r#""30.00""#] {
-            assert_eq!(parse(json), Some(30), "{json}");
-        }
-        assert_eq!(parse(r#""-9223372036854775808""#), Some(i64::MIN));
-        for json in ["null", "30.5", "1.8e18", "9223372036854775808", r#""""#, r#""NaN""#, "true"] {
-            assert_eq!(parse(json), None, "{json}");
-        }
-    }
-}

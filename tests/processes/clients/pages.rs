@@ -138,7 +138,10 @@ mod acceptance {
                 }
                 cluster.nodes.iter().fold(text, |text, node| text.replace(&node.client, &address))
             };
+            // `kvctl` creates them through the node after the faulty one.
+            let healthy = &cluster.nodes[number % cluster.nodes.len()].client;
             let mut shell = user_command("sh", cluster);
+            shell.env("KVORUM_ENDPOINT", healthy);
             let setup = program("javascript", "sh", cluster) + &program("go", "sh", cluster);
             shell.args(["-ec", &adapt(setup)]);
             succeed(shell);
@@ -148,7 +151,9 @@ mod acceptance {
             go.arg("run").env("CGO_ENABLED", "0");
             check(go, "main.go", &adapt(program("go", "go", cluster)));
             let curl = adapt(curl_script(&format!("http://{address}"), cluster));
-            check(user_command("bash", cluster), "page.sh", &curl);
+            let mut bash = user_command("bash", cluster);
+            bash.env("KVORUM_ENDPOINT", healthy);
+            check(bash, "page.sh", &curl);
         });
     }
 

@@ -1,5 +1,6 @@
 //! Watches as server-sent events. A change is a block of the lines `id` and `data`. A heartbeat is
-//! an event named `cursor`. It has data too, because some clients ignore the `id` of a block without.
+//! an event named `cursor`. It has data too, because some clients ignore the `id` of a block
+//! without data.
 
 use std::iter;
 use std::sync::Arc;

@@ -69,7 +69,8 @@ fn requests() -> Schemas {
     let mut condition = closed(keyed(&[], tests));
     condition["description"] = "It has one of `value`, `version`, `absent` and `at_least`.".into();
     let list = |name| json!({"type": "array", "items": reference(name), "maxItems": MAX_ITEMS});
-    let branches = json!({"if": list("Condition"), "then": list("Operation"), "else": or_null(list("Operation"))});
+    let otherwise = or_null(list("Operation"));
+    let branches = json!({"if": list("Condition"), "then": list("Operation"), "else": otherwise});
     vec![
         ("Operation", json!({"oneOf": operations})),
         ("Condition", condition),

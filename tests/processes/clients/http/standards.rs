@@ -71,8 +71,9 @@ fn numbers_are_exact_and_never_null() {
     let done =
         http.post("batch/numbers", &json!({"operations": [incr(json!("9007199254740993"))]}));
     assert_eq!(done["results"][0]["value_string"], "9007199254740993");
-    let null = json!({"then": [incr(json!(null))]});
-    http.ask("POST txn/numbers", &[], null.to_string()).expect(400);
+    for inexact in [json!(null), json!(0.5), json!(1.8e18), json!("NaN")] {
+        http.ask("POST txn/numbers", &[], json!({"then": [incr(inexact)]}).to_string()).expect(400);
+    }
     let at_least = json!([{"key": "n", "at_least": "9007199254740993"}]);
     http.post("txn/numbers", &json!({"if": at_least, "then": [incr(json!(30.0))], "else": null}));
     let sum = http.ask("POST incr/numbers/n?by=2.0&ttl=60", &[], "{}").expect(200).json();

@@ -88,8 +88,8 @@ mod acceptance {
     fn a_shop_under_gunicorn_and_uvicorn_is_exact_through_restarts_kills_and_freezes() {
         let mut cluster = Cluster::start(3, &SMALL);
         let mut install = user_command("sh", &cluster);
-        let script =
-            "python3 -m venv venv && venv/bin/pip install flask gevent gunicorn uvicorn $0";
+        let script = "python3 -m venv venv
+            venv/bin/pip install flask 'gunicorn[gevent]' uvicorn $0";
         install.args(["-c", script, &format!("{PROJECT}/clients/python")]);
         succeed(install);
         cluster.run("n1", &["keyspace", "create", "carts", "--mode=causal"]);

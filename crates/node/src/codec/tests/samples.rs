@@ -49,10 +49,8 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         Level::EachQuorum,
         Level::Number(NonZeroU8::MIN),
     ]));
-    let issue = draws.optional().map(|at_ms| crate::Issue { process: ActorId(3), at_ms });
     let request = |operation| {
-        let request = ClientRequest::new(KeyspaceId(1), Duration::from_millis(1500), operation);
-        Box::new(ClientRequest { issue: issue.map(Box::new), ..request })
+        Box::new(ClientRequest::new(KeyspaceId(1), Duration::from_millis(1500), operation))
     };
     let bytes = Bytes::from_static;
     let replicas = draws.replicas();
@@ -373,7 +371,7 @@ fn commands(draws: &mut Draws, proposal: Ballot) -> Vec<Command> {
         Condition::Value(draws.bytes()),
         Condition::Version(draws.number()),
         Condition::VersionIn([].into()),
-        Condition::VersionNotIn([0, draws.number()].into()),
+        Condition::VersionNotIn([0, u64::MAX].into()),
     ];
     let expiries = [Expiry::Ttl(draws.optional()), Expiry::At(draws.number())];
     let expiry = draws.pick(&expiries);

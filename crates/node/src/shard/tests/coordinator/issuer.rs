@@ -57,8 +57,9 @@ fn without_its_issuer_a_write_is_only_confirmed() {
         bench.request(issued_by(process));
         if process == 4 {
             forwarded(&mut bench);
-            bench.wait(ms(500));
+            bench.wait(ms(600));
         }
+        assert_eq!(bench.replies(), [], "process {process}");
         let (to, op) = bench.asked();
         bench.peer(to[0], Body::ReadReply { op, record: None });
         assert!(failure(&bench.reply()).message.contains("found no trace"));

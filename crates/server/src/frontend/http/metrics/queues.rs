@@ -1,8 +1,8 @@
 //! The lengths of the queues that a scrape names, as in `/metrics?queue=db0/queue:mail`. No other
 //! metric names a key, so only this needs the right `read`.
 //!
-//! The scrape supplies the keys, but the names of a stream's groups are data. They follow the rule of
-//! the console, and where that hides them, the groups are numbered.
+//! The scrape supplies the keys, but the names of a stream's groups are data. They follow the rule
+//! of the console, and where that hides them, the groups are numbered.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
