@@ -20,7 +20,7 @@ fn lost_nodes_are_named_and_the_serving_node_may_fail() {
     let mut cluster = Cluster::start(3, &FLAGS);
     browser.open(&url(&cluster, "n1"));
     browser.wait_for_text("h1", "Healthy");
-    browser.wait_until("!document.querySelector('.note')");
+    browser.wait_until("!document.querySelector('.note.warn')");
 
     cluster.node_mut("n3").kill();
     assert_named_as_lost(&mut browser, "n3");
