@@ -16,7 +16,8 @@ use kvorum_cluster::{Consistency, Mode};
 use kvorum_history::{Action, Expiry, History, Moment, OpId, Outcome};
 use kvorum_node::request::Scan;
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, ClientResponse, Copied, FailureKind, RangeRead,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, Copied, FailureKind, Issue,
+    RangeRead,
 };
 use kvorum_quorum::Level;
 use kvorum_record::KeyspaceId;
@@ -65,6 +66,8 @@ pub(crate) struct Clients {
     retries: Option<Retries>,
     /// Whether puts are idempotent copies, which are retried without a write id.
     copies: bool,
+    /// If nodes issue the write ids: the origin of each, and the time of its first attempt.
+    issues: Option<BTreeMap<u64, (Issue, Duration)>>,
     /// If set, the workload of the garbage collection scenarios replaces the general one.
     churn: Option<Churn>,
     names: Random,
@@ -158,6 +161,7 @@ impl Clients {
             mix: config.mix,
             retries: config.retries,
             copies: config.scenario == Some(Scenario::Copies),
+            issues: (config.scenario == Some(Scenario::IssuedIds)).then(BTreeMap::new),
             churn: None,
             names: Random::stream(config.seed, Purpose::Names),
             scanned: BTreeSet::new(),
@@ -482,6 +486,7 @@ impl Clients {
         }
         let mut request = ClientRequest::new(self.keyspace, timeout, operation);
         request.is_bulk = env.marks_as_bulk();
+        self.name_issuer(&mut request, env);
         let delay = delay + env.gray.request_delay(host, env.now);
         env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor: None });
         env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });

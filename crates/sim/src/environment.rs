@@ -81,6 +81,7 @@ struct Entry {
     generation: Generation,
     /// The current or most recent process.
     process: Option<ActorId>,
+    process_started: Duration,
     clock: WallClock,
     /// The end of the process's pause, and the events deferred until then, in arrival order.
     paused_until: Option<Duration>,
@@ -102,6 +103,7 @@ impl Environment {
             address: format!("n{host}:7401").into(),
             generation: 0,
             process: None,
+            process_started: Duration::ZERO,
             clock: WallClock::new(match (&config.skews, shape.below(2 * skew + 1)) {
                 (Some(skews), _) => skews.get(host).copied().unwrap_or(0),
                 (None, drawn) => drawn as i64 - skew as i64,
@@ -181,6 +183,13 @@ impl Environment {
 
     pub(crate) fn set_process(&mut self, host: HostIndex, process: ActorId) {
         self.hosts[host].process = Some(process);
+        self.hosts[host].process_started = self.now;
+    }
+
+    /// The origin of a write id that the host's process issues now.
+    pub(crate) fn issue(&self, host: HostIndex) -> Option<kvorum_node::Issue> {
+        let at_ms = (self.now - self.hosts[host].process_started).as_millis() as u64;
+        Some(kvorum_node::Issue { process: self.process(host)?, at_ms })
     }
 
     /// Advances the host's generation when a process starts or dies.

@@ -408,6 +408,9 @@ impl Process {
                 _ => {}
             }
         }
+        if env.sabotage == Some(Sabotage::IssuersFaked) && request.issue.is_some() {
+            request.issue = env.issue(self.host).map(Box::new);
+        }
         let shard = self.shard_of(request.partition(self.view())).unwrap_or(0);
         self.turn(shard, ShardInput::Client { from, request }, disk, env);
         self.broadcast_by_chance(disk, env);

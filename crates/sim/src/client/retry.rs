@@ -4,12 +4,13 @@
 use core::time::Duration;
 
 use kvorum_history::Outcome;
-use kvorum_node::{Attempt, ClientOperation};
+use kvorum_node::{Attempt, ClientOperation, ClientRequest};
 use kvorum_record::ActorId;
 
 use super::{Clients, One, Query, Waiting};
 use crate::environment::Environment;
 use crate::environment::event::HostIndex;
+use crate::workload::attempt_of;
 
 /// The retry state of a write.
 #[derive(Clone, Copy)]
@@ -33,6 +34,18 @@ impl Clients {
             retried_after_ms: None,
             first_asked: None,
         })
+    }
+
+    /// If nodes issue the write ids, makes a request look as one from the HTTP API does: a retry
+    /// that names the process which has issued its id.
+    pub(super) fn name_issuer(&mut self, request: &mut ClientRequest, env: &Environment) {
+        let Some(issues) = &mut self.issues else { return };
+        let Some(Some(attempt)) = attempt_of(&mut request.operation) else { return };
+        let Some(fresh) = env.issue(self.names.index(self.hosts)) else { return };
+        let (issue, since) = *issues.entry(attempt.id).or_insert((fresh, env.now));
+        attempt.retried_after_ms = Some((env.now - since).as_millis() as u64);
+        attempt.first_asked = None;
+        request.issue = Some(Box::new(issue));
     }
 
     /// Creates the retry state for an operation, if it can be retried.

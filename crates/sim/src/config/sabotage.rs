@@ -57,6 +57,8 @@ pub enum Sabotage {
     /// Every retry claims that the receiving process got the first attempt, so each node may start
     /// the write again.
     RetriesBegun,
+    /// Each process takes the ids of others for its own, so each node may start a write again.
+    IssuersFaked,
     /// Nodes use the default limits instead of the tight ones that are checked.
     Unlimited,
     /// A pending replica is hidden from all nodes but itself.

@@ -65,6 +65,9 @@ pub enum Scenario {
     /// Like `RetriedWrites`, but with idempotent copies: each attempt is an independent write
     /// through any node, and all produce the same version.
     Copies,
+    /// Like `RetriedWrites`, but as over HTTP: a random node issues each id, and all attempts go
+    /// through other random nodes, none of which knows whether it has the first.
+    IssuedIds,
     /// Clients name neither a level nor a kind of quorum. Five nodes with different clocks have
     /// fallbacks, and a network partition splits them three to two until the faults end.
     Defaults,
@@ -109,7 +112,7 @@ impl Scenario {
     /// Whether a strong keyspace keeps its guarantee in the scenario, and is concerned by it.
     #[must_use]
     pub fn suits_strong_keyspaces(self) -> bool {
-        !matches!(self, Self::Blackout | Self::LostPartitions | Self::SickNode)
+        !matches!(self, Self::Blackout | Self::LostPartitions | Self::SickNode | Self::IssuedIds)
             && !self.uses_defaults()
             && !self.is_staged()
     }
@@ -155,6 +158,7 @@ impl Scenario {
             | Self::Growth
             | Self::RetriedWrites
             | Self::Copies
+            | Self::IssuedIds
             | Self::Outage
             | Self::OutageInTwoCentres
             | Self::CentreClocks
@@ -446,6 +450,7 @@ impl SimConfig {
                 config.faults.lost_clients_permille = config.faults.lost_clients_permille.max(20);
                 Self { mix, retries, clients, limits, ..config }
             }
+            Scenario::IssuedIds => self.with_scenario(Scenario::RetriedWrites),
             Scenario::Copies => {
                 let config = self.with_mode(Mode::Causal).with_scenario(Scenario::RetriedWrites);
                 let mix = Mix { expiring_put: 0, ..config.mix };

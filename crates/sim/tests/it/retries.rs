@@ -29,6 +29,23 @@ fn stripped_write_ids_are_detected() {
     assert_detected(100, &["causality", "repetition"], forgets(Mode::Causal));
 }
 
+#[test]
+fn a_write_with_an_issued_id_takes_effect_once_through_any_node() {
+    for mode in [Mode::Lww, Mode::Causal] {
+        let issued = |config: SimConfig| SimConfig {
+            ticks: 5000,
+            ..config.with_mode(mode).with_scenario(Scenario::IssuedIds)
+        };
+        let mut total = Stats::default();
+        for seed in 0..12 {
+            total.add(&run_clean(issued(SimConfig::from_seed(seed))).stats);
+        }
+        assert!(total.asked_again > 300 && total.acknowledged > 1000, "{total}");
+        let faked = |config| inject(Sabotage::IssuersFaked)(issued(config));
+        assert_detected(100, &["repetition"], faked);
+    }
+}
+
 fn copied(config: SimConfig) -> SimConfig {
     config.with_scenario(Scenario::Copies)
 }
