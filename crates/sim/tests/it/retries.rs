@@ -46,6 +46,13 @@ fn a_write_with_an_issued_id_takes_effect_once_through_any_node() {
     }
 }
 
+#[test]
+fn a_write_that_may_have_reached_its_issuer_is_never_rejected() {
+    // Regression: the issuer's response was lost, and the search for the version was rejected.
+    let config = SimConfig::from_seed(8_000_214).with_scenario(Scenario::IssuedIds);
+    run_clean(SimConfig { ticks: 5000, ..config });
+}
+
 fn copied(config: SimConfig) -> SimConfig {
     config.with_scenario(Scenario::Copies)
 }

@@ -10,7 +10,7 @@ use super::{Coordinator, Env, reroute};
 use crate::shard::context::errors::shorten_timeout;
 use crate::shard::context::{NoResponse, Origin};
 use crate::shard::operation::InFlight;
-use crate::{Body, ClientRequest, ClientResponse, Op};
+use crate::{Body, ClientRequest, ClientResponse, FailureKind, Op, RequestError};
 
 /// The other member that runs as `process`, if it is up and would understand the request.
 pub(super) fn find(view: &View, process: ActorId) -> Option<NodeId> {
@@ -28,8 +28,6 @@ pub(super) struct AskIssuer {
     issuer: NodeId,
     row: RowVersion,
     request: ClientRequest,
-    /// The end of the wait for the issuer. The rest of the time is for [`Self::confirm`].
-    until: Duration,
     deadline: Duration,
 }
 
@@ -40,11 +38,11 @@ impl AskIssuer {
         request: ClientRequest,
         deadline: Duration,
     ) -> Self {
-        Self { op: Op::UNNAMED, origin, issuer, row, request, until: deadline, deadline }
+        Self { op: Op::UNNAMED, origin, issuer, row, request, deadline }
     }
 
-    /// Routes the request again without its [`Issue`](crate::Issue). The issuer may have started
-    /// the write, or may still do so. That is safe, because a retry only looks for its version.
+    /// Routes a request that has not left again, without its [`Issue`](crate::Issue). An earlier
+    /// copy may have reached the issuer. That is safe, because a retry only looks for its version.
     fn confirm(&self, env: &mut Env<'_>) {
         let operation = self.request.operation.clone();
         assert!(
@@ -52,6 +50,18 @@ impl AskIssuer {
             "only its issuer turns a write into a first attempt"
         );
         reroute(env, self.origin, self.request.keyspace, operation, self.deadline);
+    }
+
+    /// The issuer may have started the write for this very request, or may still do so. A search
+    /// for its version could be rejected, which would tell the client that it was not applied.
+    fn fail_as_indeterminate(&self, env: &mut Env<'_>) {
+        let why = format!(
+            "{}, which has issued the write's id, has not responded, and may have applied the \
+             write. Send it again with the same id",
+            env.cx.view().name_of(self.issuer)
+        );
+        let failure = RequestError::new(FailureKind::Indeterminate, why);
+        self.respond(env, ClientResponse::Failed(failure));
     }
 
     fn respond(&self, env: &mut Env<'_>, response: ClientResponse) {
@@ -63,13 +73,13 @@ impl AskIssuer {
 impl InFlight<Coordinator> for AskIssuer {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        let now = env.cx.now().elapsed;
-        let wait = self.deadline.saturating_sub(now) / 2;
-        self.until = now + wait;
-        env.cx.wake_at(self.until, op);
-        let request = ClientRequest { timeout: shorten_timeout(wait), ..self.request.clone() };
+        env.cx.wake_at(self.deadline, op);
+        let left = self.deadline.saturating_sub(env.cx.now().elapsed);
+        let travel = env.cx.view().round_trip(self.issuer).min(left / 2);
+        let timeout = shorten_timeout(left - travel);
+        let request = ClientRequest { timeout, ..self.request.clone() };
         let forward = Body::Forward { op, request: Box::new(request) };
-        env.cx.ask(self.issuer, self.row, self.until, forward);
+        env.cx.ask(self.issuer, self.row, self.deadline, forward);
     }
 
     fn held_bytes(&self) -> usize {
@@ -92,15 +102,16 @@ impl InFlight<Coordinator> for AskIssuer {
         match why {
             _ if from != self.issuer => {}
             NoResponse::Rejected(failure) => self.respond(env, ClientResponse::Failed(failure)),
-            NoResponse::Unsent | NoResponse::Lost => self.confirm(env),
+            NoResponse::Unsent => self.confirm(env),
+            NoResponse::Lost => self.fail_as_indeterminate(env),
         }
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
-        if env.cx.now().elapsed < self.until {
-            env.cx.wake_at(self.until, self.op);
+        if env.cx.now().elapsed < self.deadline {
+            env.cx.wake_at(self.deadline, self.op);
         } else {
-            self.confirm(env);
+            self.fail_as_indeterminate(env);
         }
     }
 }

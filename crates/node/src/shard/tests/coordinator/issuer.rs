@@ -50,19 +50,22 @@ fn an_issuer_without_the_key_starts_the_write_for_only_one_copy() {
 }
 
 #[test]
-fn without_its_issuer_a_write_is_only_confirmed() {
-    // Process 4 is silent, and process 99 has ended.
-    for process in [4, 99] {
-        let mut bench = Bench::node(1);
-        bench.request(issued_by(process));
-        if process == 4 {
-            forwarded(&mut bench);
-            bench.wait(ms(600));
-        }
-        assert_eq!(bench.replies(), [], "process {process}");
-        let (to, op) = bench.asked();
-        bench.peer(to[0], Body::ReadReply { op, record: None });
-        assert!(failure(&bench.reply()).message.contains("found no trace"));
-        assert_eq!(bench.log.len(), 0);
-    }
+fn a_write_whose_issuer_is_silent_is_indeterminate() {
+    let mut bench = Bench::node(1);
+    bench.request(issued_by(4));
+    forwarded(&mut bench);
+    bench.wait(ms(1100));
+    assert_eq!(failure(&bench.reply()).kind, crate::FailureKind::Indeterminate);
+    assert_eq!(bench.log.len(), 0);
+}
+
+#[test]
+fn a_write_whose_issuer_has_ended_is_only_confirmed() {
+    let mut bench = Bench::node(1);
+    bench.request(issued_by(99));
+    assert_eq!(bench.replies(), []);
+    let (to, op) = bench.asked();
+    bench.peer(to[0], Body::ReadReply { op, record: None });
+    assert!(failure(&bench.reply()).message.contains("found no trace"));
+    assert_eq!(bench.log.len(), 0);
 }
