@@ -146,7 +146,7 @@ class AsyncLock:
         with contextlib.suppress(Error, RuntimeError):
             if acquisition is not None:
                 # The interrupted write may still be on its way, and would take the lock after the
-                # delete. Its retry decides it for good.
+                # delete. Its retry gives the final outcome.
                 await acquisition.settle()
             await self._client.compare_and_set(self._name, lease.holder, None)
 

@@ -61,7 +61,7 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
 }
 
 /// The response to an `EventSource` whose watch cannot start now, but may later. Any status other
-/// than 200 would close it for good, whereas it reconnects after the end of a stream.
+/// than 200 would close it permanently, whereas it reconnects after the end of a stream.
 pub(crate) fn passing_failure(head: &RequestHead, error: &ApiError) -> Option<Answer> {
     let seconds = error.retry_after()?;
     let route = routes::find(&head.method, head.uri.path()).ok()?.route;

@@ -48,7 +48,7 @@ fn each_request_of_a_connection_has_its_own_user_with_present_rights_and_limits(
         Some(http.ask("GET kv/default/k", &[&stranger], "")).filter(|got| got.status == 429)
     });
     assert!(limited.headers.contains_key("retry-after"));
-    // Any status but 200 would close an `EventSource` for good.
+    // Any status but 200 would close an `EventSource` permanently.
     secured.admin("user grant stranger --read bank");
     wait_for("a watch that the rate limit refuses", || {
         let headers = [&stranger, "accept: text/event-stream"];

@@ -1,4 +1,4 @@
-//! The number of keys in each keyspace. It is estimated in the background, and only while somebody
+//! The number of keys in each keyspace. It is estimated in the background, and only while a client
 //! asks for it.
 
 use std::collections::BTreeMap;

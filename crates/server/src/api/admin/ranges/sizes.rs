@@ -1,5 +1,5 @@
 //! The sizes of the ranges that are too large to read during a request. One at a time is read in
-//! the background, and only after somebody has asked for it.
+//! the background, and only after a client has asked for it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
