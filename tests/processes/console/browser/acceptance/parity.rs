@@ -122,7 +122,12 @@ fn partitions(cluster: &Cluster) -> Vec<Figure> {
 }
 
 fn keyspaces(cluster: &Cluster) -> Vec<Figure> {
-    let top = cluster.json("n1", &["top", "--once"]);
+    // The size of a new keyspace is unknown until the nodes have measured it.
+    let top = crate::harness::wait_for("all keyspaces have a size", || {
+        let top = cluster.json("n1", &["top", "--once"]);
+        let mut keyspaces = top["keyspaces"].as_array().unwrap().iter();
+        if keyspaces.any(|stats| stats["bytes"].is_null()) { None } else { Some(top) }
+    });
     let mut figures = Vec::new();
     for keyspace in each(&cluster.json("n1", &["keyspace", "list"])["keyspaces"]) {
         let row = name(&keyspace["name"]);
