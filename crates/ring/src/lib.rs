@@ -42,6 +42,7 @@
 
 mod balance;
 mod error;
+mod key;
 mod leaders;
 mod member;
 mod moves;
@@ -57,6 +58,7 @@ mod virtual_node;
 
 pub use balance::{balance, balance_copysets};
 pub use error::Error;
+pub use key::{AsBytes, AsInteger, Key};
 pub use leaders::balance_leaders;
 pub use member::{MAX_WEIGHT, Member, NodeKey};
 pub use moves::{Move, Moves};

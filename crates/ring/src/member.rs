@@ -33,6 +33,10 @@ pub struct Member<I> {
 /// `std::hash::Hash` is unsuitable: the bytes that a type feeds to a hasher may change between Rust
 /// versions (as they did for the standard library's address types), and every such change would
 /// move data.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot name a node",
+    note = "use `&str`, `String`, `u64` or `SocketAddr`, or implement `NodeKey` for your own type"
+)]
 pub trait NodeKey {
     /// Returns the id's bytes. They must be unique, and identical on every platform and in every
     /// future version.
@@ -55,6 +59,13 @@ impl NodeKey for &str {
 
 /// The text's UTF-8 bytes.
 impl NodeKey for String {
+    fn node_key(&self) -> Vec<u8> {
+        self.as_bytes().to_vec()
+    }
+}
+
+/// The text's UTF-8 bytes.
+impl NodeKey for &String {
     fn node_key(&self) -> Vec<u8> {
         self.as_bytes().to_vec()
     }
@@ -152,6 +163,7 @@ mod tests {
     #[test]
     fn str_and_string_have_the_same_key() {
         assert_eq!("n1".node_key(), String::from("n1").node_key());
+        assert_eq!(<&String>::node_key(&&String::from("n1")), b"n1");
         assert_eq!(258u64.node_key(), [0, 0, 0, 0, 0, 0, 1, 2]);
     }
 }

@@ -3,7 +3,7 @@
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
-use crate::Token;
+use crate::{Key, Token};
 
 /// A range of tokens that changed its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,8 +56,8 @@ impl<N> Moves<N> {
     }
 
     /// The move of a key; `None` if it kept its node.
-    pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&Move<N>> {
-        self.at(Token::of_whole(key.as_ref()))
+    pub fn get<Kind>(&self, key: impl Key<Kind>) -> Option<&Move<N>> {
+        self.at(Token::of_key(key))
     }
 
     /// The move of a token; `None` if it kept its owner.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::moves::share_of;
 use crate::virtual_node::position;
-use crate::{Error, MAX_WEIGHT, Moves, NodeKey, Token};
+use crate::{Error, Key, MAX_WEIGHT, Moves, NodeKey, Token};
 
 /// Number of virtual nodes per unit of weight. Changing it would move keys.
 const VIRTUAL_NODES: u32 = 256;
@@ -18,7 +18,7 @@ const VIRTUAL_NODES: u32 = 256;
 /// or after its token. Placement depends only on the nodes and their weights, not on the order in
 /// which they were added, the platform or the version of this crate.
 ///
-/// Keys are hashed whole, with [`Token::of_whole`]. To honour `{hash tags}`, pass [`Token::of`] to
+/// Keys are hashed whole, with [`Token::of_key`]. To honour `{hash tags}`, pass [`Token::of`] to
 /// [`owner`](Self::owner) or [`walk`](Self::walk).
 ///
 /// ```
@@ -119,14 +119,14 @@ impl<N: NodeKey + Ord> Ring<N> {
 impl<N> Ring<N> {
     /// The node of a key; `None` if no node has a weight above 0. Takes one hash and one binary
     /// search, and does not allocate.
-    pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&N> {
-        self.owner(Token::of_whole(key.as_ref()))
+    pub fn get<Kind>(&self, key: impl Key<Kind>) -> Option<&N> {
+        self.owner(Token::of_key(key))
     }
 
     /// The first `count` distinct nodes of a key, starting with that of [`get`](Self::get). Returns
     /// fewer if fewer nodes have a weight above 0.
-    pub fn replicas(&self, key: impl AsRef<[u8]>, count: usize) -> Vec<&N> {
-        self.walk(Token::of_whole(key.as_ref())).take(count).collect()
+    pub fn replicas<Kind>(&self, key: impl Key<Kind>, count: usize) -> Vec<&N> {
+        self.walk(Token::of_key(key)).take(count).collect()
     }
 
     /// The node of a token; `None` if no node has a weight above 0.

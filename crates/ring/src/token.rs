@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use crate::Key;
+
 /// A position on the ring of 2^64 points that keys and virtual nodes share (Karger et al.,
 /// "Consistent Hashing and Random Trees", 1997). Clockwise means increasing, wrapping from
 /// `u64::MAX` to 0.
@@ -30,11 +32,16 @@ impl Token {
         Token::of_whole(hash_tag(key).unwrap_or(key))
     }
 
-    /// Like [`Token::of`], but hashes the whole key even if it contains braces. This is the token
-    /// that a [`Ring`](crate::Ring) gives a key.
+    /// Like [`Token::of`], but hashes the whole key even if it contains braces.
     #[must_use]
     pub fn of_whole(key: &[u8]) -> Token {
         Token::from_digest(&blake3::hash(key))
+    }
+
+    /// The token that a [`Ring`](crate::Ring) gives a key: [`Token::of_whole`] of its bytes.
+    #[must_use]
+    pub fn of_key<Kind>(key: impl Key<Kind>) -> Token {
+        Token::of_whole(key.key_bytes().as_ref())
     }
 
     /// Converts the first eight bytes of a digest to a token.
