@@ -19,6 +19,8 @@ pub enum DecodeError {
     Checksum,
     /// A message of a [`Summary`](crate::Summary) has the wrong checksum.
     Mismatch,
+    /// A key of [`Differences`](crate::Differences) cannot be converted to the named type.
+    KeyType(&'static str),
 }
 
 impl fmt::Display for DecodeError {
@@ -39,6 +41,9 @@ impl fmt::Display for DecodeError {
                 "the message is damaged, or belongs to another secret or request; use one secret \
                  on both sides, and compare again",
             ),
+            Self::KeyType(name) => {
+                write!(f, "a key is no `{name}`; decode to the key type of both maps")
+            }
             Self::Checksum => f.write_str(
                 "the saved tree is damaged or belongs to another secret; rebuild it from the data",
             ),

@@ -7,7 +7,7 @@
 //!
 //! | Topic | Types |
 //! |---|---|
-//! | all of this for two plain maps | [`Summary`], [`Differences`] |
+//! | all of this for two plain maps | [`Summary`], [`Search`], [`Differences`] |
 //! | keyed hashes of keys and versions | [`Secret`], [`KeyHash`], [`Item`] |
 //! | the tree and its hash ranges | [`Tree`], [`Part`] |
 //! | finding the ranges that differ | [`Comparison`], [`Question`], [`Answer`], [`answer`] |
@@ -24,8 +24,10 @@ extern crate alloc;
 extern crate std;
 
 mod comparison;
+mod differences;
 mod digest;
 mod encoding;
+mod field;
 mod listing;
 mod message;
 mod part;
@@ -35,10 +37,12 @@ mod tests;
 mod tree;
 
 pub use comparison::{Answer, Comparison, Direction, Mine, Question, Step, answer};
+pub use differences::Differences;
 pub use digest::{Item, KeyHash, Secret};
 pub use encoding::DecodeError;
+pub use field::{AsBytes, AsInteger, Field, FromKey};
 pub use listing::{BadListing, Held, Listing};
 pub use message::Message;
 pub use part::{FAN_OUT, MAX_LEVEL, Part};
-pub use summary::{Differences, Summary};
+pub use summary::{Search, Summary};
 pub use tree::Tree;

@@ -8,11 +8,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
-use core::pin::pin;
-use core::task::{Context, Poll, Waker};
 
 use crate::encoding::{Reader, put_varint};
-use crate::{DecodeError, Item, MAX_LEVEL, Part, Secret};
+use crate::{DecodeError, Differences, Field, Item, MAX_LEVEL, Part, Secret};
 
 const VERSION: u8 = 1;
 /// The most ranges in a request.
@@ -38,40 +36,99 @@ struct Entry {
     item: Item,
 }
 
-/// The keys in which two maps differ. Each list is sorted.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Differences {
-    /// The keys that the other map lacks.
-    pub only_mine: Vec<Vec<u8>>,
-    /// The keys that only the other map has.
-    pub only_theirs: Vec<Vec<u8>>,
-    /// The keys that both have, with different values.
-    pub changed: Vec<Vec<u8>>,
+/// A comparison in progress, for a caller that runs the loop itself. Any transport can carry it,
+/// also an asynchronous one in a spawned task.
+///
+/// ```
+/// # let secret = b"sixteen random b";
+/// # let mine = kvorum_merkle::Summary::new(secret, [("a", 1)]);
+/// # let theirs = kvorum_merkle::Summary::new(secret, [("a", 2)]);
+/// let mut search = mine.search();
+/// while let Some(request) = search.request() {
+///     search.on_response(&theirs.answer(&request)?)?;
+/// }
+/// assert_eq!(search.finish().changed, [b"a"]);
+/// # Ok::<(), kvorum_merkle::DecodeError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Search<'a> {
+    summary: &'a Summary,
+    /// The ranges that are still to be compared. The current request is for the last ones.
+    open: Vec<Part>,
+    /// The current request, which the checksum of its response covers.
+    request: Vec<u8>,
+    found: Differences,
 }
 
-impl Differences {
-    /// Whether the maps are equal.
+impl Search<'_> {
+    /// The request for the other side's [`Summary::answer`], or `None` once the search has ended.
+    /// It stays the same until its response has arrived, so it can be sent again.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
+    pub fn request(&self) -> Option<Vec<u8>> {
+        if self.open.is_empty() { None } else { Some(self.request.clone()) }
+    }
+
+    /// Takes the response to the current request.
+    ///
+    /// # Errors
+    /// Fails without effect if the response is damaged, or is for another request.
+    pub fn on_response(&mut self, response: &[u8]) -> Result<(), DecodeError> {
+        let mut input = self.summary.unseal(response, &self.request)?;
+        let first_asked = self.first_asked();
+        let mut found = Differences::default();
+        let mut split = Vec::new();
+        for part in &self.open[first_asked..] {
+            match input.byte()? {
+                SAME => {}
+                SPLIT if part.level() < MAX_LEVEL => split.extend(part.below(1)),
+                LISTED => self.summary.compare_listed(*part, &mut input, &mut found)?,
+                _ => return Err(DecodeError::Invalid("response")),
+            }
+        }
+        self.open.truncate(first_asked);
+        self.open.extend(split);
+        self.request = self.summary.request(&self.open[self.first_asked()..]);
+        self.found.only_mine.extend(found.only_mine);
+        self.found.only_theirs.extend(found.only_theirs);
+        self.found.changed.extend(found.changed);
+        Ok(())
+    }
+
+    /// Returns all differences.
+    ///
+    /// # Panics
+    /// There still is a [`request`](Self::request), so some differences may be missing.
+    #[must_use]
+    pub fn finish(mut self) -> Differences {
+        assert!(self.open.is_empty(), "a search is finished only once it has no request");
+        self.found.only_mine.sort_unstable();
+        self.found.only_theirs.sort_unstable();
+        self.found.changed.sort_unstable();
+        self.found
+    }
+
+    /// The index in `open` of the first range of the current request.
+    fn first_asked(&self) -> usize {
+        self.open.len().saturating_sub(MAX_RANGES)
     }
 }
 
 impl Summary {
-    /// Summarises a map, or any pairs in any order. Of a repeated key, the last value counts. A
-    /// value may also be a hash or a version of the real one.
+    /// Summarises a map, or any pairs in any order. Keys and values are text, bytes or integers. Of
+    /// a repeated key, the last value counts. A value may also be a hash or a version of the real
+    /// one.
     ///
     /// `secret` is 16 random bytes that both sides share, as for [`Secret::siphash24`].
-    pub fn new<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+    pub fn new<KeyKind, ValueKind>(
         secret: &[u8; 16],
-        map: impl IntoIterator<Item = (K, V)>,
+        map: impl IntoIterator<Item = (impl Field<KeyKind>, impl Field<ValueKind>)>,
     ) -> Self {
         let secret = Secret::siphash24(secret);
         let mut items = BTreeMap::new();
         for (key, value) in map {
-            let item = secret.item(secret.key(key.as_ref()), value.as_ref());
-            items.insert((item.key, key.as_ref().to_vec()), item);
+            let key = key.field_bytes().as_ref().to_vec();
+            let item = secret.item(secret.key(&key), value.field_bytes().as_ref());
+            items.insert((item.key, key), item);
         }
         let entries = items.into_iter().map(|((_, key), item)| Entry { key, item }).collect();
         Self { secret, entries }
@@ -86,14 +143,26 @@ impl Summary {
         &self,
         mut ask: impl FnMut(&[u8]) -> Result<Vec<u8>, E>,
     ) -> Result<Differences, E> {
-        let comparison = pin!(self.compare_async(async |request| ask(&request)));
-        match comparison.poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(result) => result,
-            Poll::Pending => unreachable!("a comparison waits only for `ask`"),
+        let mut search = self.search();
+        while let Some(request) = search.request() {
+            search.on_response(&ask(&request)?)?;
         }
+        Ok(search.finish())
     }
 
-    /// Like [`compare`](Self::compare), for an asynchronous transport on any runtime.
+    /// Starts the same comparison as [`compare`](Self::compare), and leaves the loop to the caller.
+    /// Use this with an asynchronous transport.
+    #[must_use]
+    pub fn search(&self) -> Search<'_> {
+        let open = vec![Part::WHOLE];
+        Search { summary: self, request: self.request(&open), open, found: Differences::default() }
+    }
+
+    /// Like [`compare`](Self::compare), with an asynchronous closure.
+    ///
+    /// **In a spawned task, use [`search`](Self::search),** or write `async move |request|` so that
+    /// the closure owns all that it uses. Rust cannot prove that the future of a closure which
+    /// borrows is `Send`, and reports "implementation of `Send` is not general enough".
     ///
     /// # Errors
     /// As for [`compare`](Self::compare).
@@ -101,26 +170,11 @@ impl Summary {
         &self,
         mut ask: impl AsyncFnMut(Vec<u8>) -> Result<Vec<u8>, E>,
     ) -> Result<Differences, E> {
-        let mut differences = Differences::default();
-        let mut open = vec![Part::WHOLE];
-        while !open.is_empty() {
-            let asked = open.split_off(open.len().saturating_sub(MAX_RANGES));
-            let request = self.request(&asked);
-            let response = ask(request.clone()).await?;
-            let mut input = self.unseal(&response, &request)?;
-            for part in asked {
-                match input.byte()? {
-                    SAME => {}
-                    SPLIT if part.level() < MAX_LEVEL => open.extend(part.below(1)),
-                    LISTED => self.compare_listed(part, &mut input, &mut differences)?,
-                    _ => return Err(DecodeError::Invalid("response").into()),
-                }
-            }
+        let mut search = self.search();
+        while let Some(request) = search.request() {
+            search.on_response(&ask(request).await?)?;
         }
-        differences.only_mine.sort_unstable();
-        differences.only_theirs.sort_unstable();
-        differences.changed.sort_unstable();
-        Ok(differences)
+        Ok(search.finish())
     }
 
     /// Responds to a request of the other side's [`compare`](Self::compare). It keeps no state.
@@ -220,66 +274,4 @@ fn hash_of(entries: &[Entry]) -> [u8; 8] {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::collection::vec;
-    use proptest::prelude::*;
-
-    use super::*;
-
-    const SECRET: &[u8; 16] = b"sixteen random b";
-
-    fn numbered(keys: u16, value: impl Fn(u16) -> u8) -> Summary {
-        Summary::new(SECRET, (0..keys).map(|key| (key.to_be_bytes(), [value(key)])))
-    }
-
-    fn pairs() -> impl Strategy<Value = Vec<(Vec<u8>, Vec<u8>)>> {
-        vec((vec(0..8_u8, 0..3), vec(0..2_u8, 0..2)), 0..60)
-    }
-
-    proptest! {
-        #[test]
-        fn the_differences_are_those_of_the_maps(common in pairs(), a in pairs(), b in pairs()) {
-            let sides = [a, b].map(|own| [common.clone(), own].concat());
-            let [mine, theirs] = sides.clone().map(|pairs| Summary::new(SECRET, pairs));
-            let found = mine.compare(|request| theirs.answer(request)).unwrap();
-
-            let [mine, mut theirs] = sides.map(BTreeMap::from_iter);
-            let mut expected = Differences::default();
-            for (key, value) in mine {
-                match theirs.remove(&key) {
-                    None => expected.only_mine.push(key),
-                    Some(other) if other != value => expected.changed.push(key),
-                    Some(_) => {}
-                }
-            }
-            expected.only_theirs.extend(theirs.into_keys());
-            prop_assert_eq!(found, expected);
-        }
-    }
-
-    #[test]
-    fn the_traffic_follows_the_number_of_differences() {
-        let mine = numbered(20_000, |_| 0);
-        for (changes, max_bytes) in [(0, 40), (1, 600), (20_000, 400_000)] {
-            let theirs = numbered(20_000, |key| u8::from(key < changes));
-            let mut bytes = 0;
-            let found = mine.compare(|request| {
-                theirs.answer(request).inspect(|response| bytes += request.len() + response.len())
-            });
-            assert_eq!(found.unwrap().changed.len(), usize::from(changes));
-            assert!(bytes <= max_bytes, "{bytes} bytes for {changes} changes");
-        }
-    }
-
-    #[test]
-    fn another_secret_or_a_repeated_response_is_an_error() {
-        let mine = numbered(100, |_| 0);
-        let stranger = Summary::new(&[0; 16], [("k", "v")]);
-        assert_eq!(mine.compare(|request| stranger.answer(request)), Err(DecodeError::Mismatch));
-
-        let theirs = numbered(100, |_| 1);
-        let mut first = None;
-        let result = mine.compare(|request| first.get_or_insert(theirs.answer(request)).clone());
-        assert_eq!(result, Err(DecodeError::Mismatch));
-    }
-}
+mod tests;
