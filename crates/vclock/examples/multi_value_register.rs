@@ -5,7 +5,7 @@
 //! `register.rs` adds what a store needs: clients with their own contexts, deletes and garbage
 //! collection.
 
-use kvorum_vclock::{Dot, Error, Siblings};
+use kvorum_vclock::{Error, Siblings};
 
 /// One replica of the register.
 struct Register<V> {
@@ -25,9 +25,7 @@ impl<V: Clone> Register<V> {
     }
 
     fn write(&mut self, value: V) -> Result<(), Error> {
-        let seen = self.state.context();
-        // The state is never garbage-collected, so its newest time serves as a Lamport clock.
-        self.state.put(&seen, Dot { time: seen.newest().next(), actor: self.actor }, value)
+        self.state.write(self.actor, value)
     }
 
     /// States may arrive late, repeatedly and in any order.

@@ -1,5 +1,5 @@
-//! A key's siblings and their causal history. The caller creates the dots, and values are opaque,
-//! so a tombstone is an ordinary value.
+//! A key's siblings and their causal history. Values are opaque, so a tombstone is an ordinary
+//! value.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -90,6 +90,12 @@ impl<A, V> Siblings<A, V> {
         self.entries.iter().all(|entry| entry.live.is_empty())
     }
 
+    /// The live values without their dots, in the order of [`values`](Self::values).
+    #[must_use]
+    pub fn read(&self) -> Vec<&V> {
+        self.entries.iter().flat_map(|entry| &entry.live).map(|(_, value)| value).collect()
+    }
+
     /// The actors with a discard timestamp, ascending by actor; no time is [`Timestamp::MIN`].
     pub fn discards(&self) -> impl Iterator<Item = (&A, Timestamp)> + Clone {
         self.entries
@@ -170,6 +176,37 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         self.entries[index].live.push((dot.time, value));
         debug_assert!(self.is_canonical(), "a new dot is its actor's newest");
         Ok(())
+    }
+
+    /// Replaces all values that this copy has, as a multi-value register does. It needs no clock.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write_after`](Self::write_after), whose rules apply too.
+    pub fn write(&mut self, actor: A, value: V) -> Result<(), Error> {
+        self.write_after(&self.context(), actor, value)
+    }
+
+    /// Like [`put`](Self::put), but takes the dot's time from the record itself, as a Lamport
+    /// clock.
+    ///
+    /// `actor` names this copy, and must write to no other. The record is the only memory of the
+    /// times that were used. So a copy that was lost, deleted, restored from a backup, or passed to
+    /// [`forget`](Self::forget) or [`retain`](Self::retain), must continue as a new actor. A store
+    /// that does these things uses `put` with an [`Hlc`](crate::Hlc).
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Overflow`] if the record or the context has [`Timestamp::MAX`], which requires
+    /// forged input.
+    pub fn write_after(&mut self, context: &Context<A>, actor: A, value: V) -> Result<(), Error> {
+        // The time exceeds those of all actors. `prune` may drop this actor's own entry, but never
+        // the newest dot, which is live. So a time that another copy has discarded is not reused.
+        let newest = self.entries.iter().map(Entry::reached).fold(context.newest(), Ord::max);
+        if newest == Timestamp::MAX {
+            return Err(Error::Overflow);
+        }
+        self.put(context, Dot { time: newest.next(), actor }, value)
     }
 
     /// Merges another record into this one: takes each actor's larger discard timestamp and the

@@ -211,3 +211,36 @@ fn try_map_returns_the_first_error() {
         record.try_map(|dot, value| Ok::<_, Infallible>((dot.actor, value.len()))).unwrap();
     assert_eq!(alive(&lengths), [("a", 1), ("b", 1)]);
 }
+
+#[test]
+fn a_write_without_a_clock_replaces_only_what_its_context_has_seen() {
+    let mut server = Siblings::new();
+    server.write("x", "draft").unwrap();
+    let seen = server.context();
+    server.write_after(&seen, "x", "red").unwrap();
+    server.write_after(&seen, "x", "blue").unwrap();
+    assert_eq!(server.read(), [&"red", &"blue"]);
+    server.write("x", "purple").unwrap();
+    assert_eq!(server.read(), [&"purple"]);
+}
+
+#[test]
+fn a_write_without_a_clock_is_not_lost_after_its_actor_was_pruned() {
+    let mut x = Siblings::new();
+    x.write("x", "first").unwrap();
+    let mut y = x.clone();
+    y.write("y", "second").unwrap();
+    x.merge(&y);
+    assert_eq!(x.prune(0), 1);
+    x.write("x", "third").unwrap();
+    y.merge(&x);
+    assert_eq!(y.read(), [&"third"]);
+}
+
+#[test]
+fn a_write_without_a_clock_reports_a_forged_maximum() {
+    let mut record = Siblings::new();
+    record.put(&Context::new(), dot("forger", u64::MAX), "forged").unwrap();
+    assert_eq!(record.write("x", "lost"), Err(Error::Overflow));
+    assert_eq!(record.read(), [&"forged"]);
+}
