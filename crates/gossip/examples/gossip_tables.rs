@@ -69,7 +69,7 @@ fn spread(n: usize, loss: u64, seeds: u64) {
         for step in 0..5_usize {
             let origin = (step * 7919 + seed as usize) % n;
             let value = [step as u8];
-            assert_eq!(network.node_mut(origin).set("key", value.to_vec()), Ok(true));
+            assert_eq!(network.node_mut(origin).set("key", value), Ok(true));
             let start = network.now;
             let knows = |network: &Network, node: usize| {
                 network.node(node).member(&id(origin)).and_then(|it| it.get("key"))
@@ -229,7 +229,7 @@ fn busy(n: usize) {
             for _ in 0..n.div_ceil(100) {
                 network
                     .node_mut(turn % n)
-                    .set("load", turn.to_le_bytes().to_vec())
+                    .set("load", turn.to_le_bytes())
                     .expect("the entry is within the size limits");
                 turn += 7919;
             }

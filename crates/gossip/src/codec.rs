@@ -43,6 +43,10 @@ pub const MAX_ADDRESS_BYTES: usize = 128;
 ///     }
 /// }
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be the id or the address of a member",
+    note = "use `String`, `SocketAddr`, `u16`, `u32`, `u64`, `usize` or a byte array"
+)]
 pub trait Codec: Sized {
     /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut Vec<u8>);
@@ -192,11 +196,11 @@ macro_rules! numbers {
         /// A varint.
         impl Codec for $number {
             fn encode(&self, out: &mut Vec<u8>) {
-                put_number(u64::from(*self), out);
+                put_number(*self as u64, out);
             }
 
             fn encoded_len(&self) -> usize {
-                number_len(u64::from(*self))
+                number_len(*self as u64)
             }
 
             fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -206,7 +210,7 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(u16, u32, u64);
+numbers!(u16, u32, u64, usize);
 
 impl<const N: usize> Codec for [u8; N] {
     fn encode(&self, out: &mut Vec<u8>) {

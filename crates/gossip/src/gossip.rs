@@ -201,9 +201,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
     pub fn set(
         &mut self,
         key: impl Into<Arc<str>>,
-        value: impl Into<Arc<[u8]>>,
+        value: impl AsRef<[u8]>,
     ) -> Result<bool, SetError> {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = Arc::from(value.as_ref());
         let slot = self.own_record().slot_for(&key, &value)?;
         if let Some(slot) = slot {
             self.update_own_record(|record| record.put(slot, Content::Meta { key, value }));
@@ -234,6 +235,11 @@ impl<I: Id, A: Address> Gossip<I, A> {
             });
         }
         Ok(())
+    }
+
+    /// Replaces the [seeds](Setup::seeds), for example after their names were looked up again.
+    pub fn set_seeds(&mut self, seeds: Vec<A>) {
+        self.seeds = seeds;
     }
 
     /// Raises this node's incarnation to at least `incarnation`. See

@@ -116,6 +116,11 @@ impl<'a, I, A> Member<'a, I, A> {
         self.slot.record.get(key).map(|value| &**value)
     }
 
+    /// Like [`get`](Self::get), as text. Also `None` if the value is not UTF-8.
+    pub fn text(&self, key: &str) -> Option<&'a str> {
+        str::from_utf8(self.get(key)?).ok()
+    }
+
     /// Iterates over the member's metadata entries, in no particular order.
     pub fn metadata(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a, I, A> {
         self.slot.record.metadata().map(|(key, value)| (&**key, &**value))
