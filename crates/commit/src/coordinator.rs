@@ -85,13 +85,26 @@ impl Coordinator {
         Self { last: TransactionId { coordinator: site, epoch, number: 0 }, ..Self::default() }
     }
 
-    /// Takes the [record](Decision::record) of a decision from an earlier epoch. Call
-    /// [`on_logged`](Self::on_logged) for it, too.
+    /// Takes the durable [record](Decision::record) of a decision from an earlier epoch. Its
+    /// resolutions are [due](Self::take_due) at once.
     ///
     /// # Errors
     /// It cannot be decoded.
     pub fn restore(&mut self, record: Bytes) -> Result<(), CorruptRecord> {
-        self.remember(DecisionRecord::decode(record).map_err(CorruptRecord)?);
+        let record = DecisionRecord::decode(record).map_err(CorruptRecord)?;
+        self.remember(record, Delivery::Due(Duration::ZERO));
+        Ok(())
+    }
+
+    /// Like [`restore`](Self::restore), but holds the resolutions back until
+    /// [`on_logged`](Self::on_logged). A replicated site needs this for a record that it has found
+    /// in its log, but does not yet know to be committed.
+    ///
+    /// # Errors
+    /// It cannot be decoded.
+    pub fn restore_unlogged(&mut self, record: Bytes) -> Result<(), CorruptRecord> {
+        let record = DecisionRecord::decode(record).map_err(CorruptRecord)?;
+        self.remember(record, Delivery::Unlogged);
         Ok(())
     }
 
@@ -153,7 +166,7 @@ impl Coordinator {
             return Decision { record: None, releases };
         }
         let record = Some(logged.encode_to_vec().into());
-        self.remember(logged);
+        self.remember(logged, Delivery::Unlogged);
         Decision { record, releases }
     }
 
@@ -219,10 +232,10 @@ impl Coordinator {
         self.open.is_empty() && self.decided.is_empty()
     }
 
-    fn remember(&mut self, record: DecisionRecord) {
+    fn remember(&mut self, record: DecisionRecord, delivery: Delivery) {
         for resolution in record.resolutions {
             let sites = self.decided.entry(resolution.transaction).or_default();
-            sites.push(Unconfirmed { resolution, delivery: Delivery::Unlogged });
+            sites.push(Unconfirmed { resolution, delivery });
         }
     }
 }

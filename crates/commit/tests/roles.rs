@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_commit::{Claim, Coordinator, Mode, Participant, Requester, Span, TransactionId};
+use kvorum_commit::{
+    Claim, Coordinator, Mode, Participant, Requester, Resolution, Span, TransactionId, Vote,
+};
 
 const NOW: Duration = Duration::ZERO;
 
@@ -190,11 +192,51 @@ fn a_decision_is_sent_once_it_is_logged_and_until_all_have_confirmed() {
     let mut coordinator = Coordinator::new(0, 2);
     coordinator.restore(decision.record.unwrap()).unwrap();
     assert!(coordinator.is_over(undecided));
-    coordinator.on_logged(id);
     assert_eq!(coordinator.take_due(NOW).len(), 2);
     assert!(!coordinator.on_resolved(id, 1) && !coordinator.is_over(id));
     coordinator.resend_at(id, 2, Duration::from_secs(1));
     assert_eq!(coordinator.take_due(NOW), []);
     assert_eq!(coordinator.take_due(Duration::from_secs(1))[0].writes, "y");
     assert!(coordinator.on_resolved(id, 2) && coordinator.is_idle());
+}
+
+/// The records of the decision and of the intent. Nothing else survives the crash.
+fn logs_of_a_committed_transaction() -> [Vec<u8>; 2] {
+    let mut coordinator = Coordinator::new(0, 1);
+    let id = coordinator.begin();
+    let received = TransactionId::from_bytes(&id.to_bytes()).expect("the id is intact");
+    let claim = key(Mode::Exclusive, "a");
+    let grant = Participant::new(1).lock(Requester::first(received, 0), claim, NOW);
+    let vote = Vote::from_bytes(&grant.vote.to_bytes()).expect("the vote is intact");
+    assert!(coordinator.on_vote(id, 1, vote));
+    let decision = coordinator.commit(id, [(1, "x".into())].into());
+    [decision.record, grant.record].map(|record| record.expect("both sites log").to_vec())
+}
+
+#[test]
+fn both_sites_finish_a_transaction_from_the_bytes_of_their_logs_alone() {
+    let [decision, intent] = logs_of_a_committed_transaction();
+    let mut coordinator = Coordinator::new(0, 2);
+    coordinator.restore(decision.into()).unwrap();
+    let mut site = Participant::new(2);
+    site.restore(intent.into(), NOW).unwrap();
+
+    let message = coordinator.take_due(NOW)[0].to_bytes();
+    assert!(Resolution::from_bytes(&message[..message.len() - 1]).is_err());
+    let resolution = Resolution::from_bytes(&message).unwrap();
+    assert!(site.stands(resolution.transaction, resolution.vote));
+    assert_eq!(resolution.writes, "x");
+    assert!(coordinator.on_resolved(resolution.transaction, resolution.site));
+    assert!(coordinator.is_idle());
+}
+
+#[test]
+fn a_decision_that_is_restored_as_unlogged_waits_until_it_is_logged() {
+    let [decision, _] = logs_of_a_committed_transaction();
+    let [id] = ids();
+    let mut coordinator = Coordinator::new(0, 2);
+    coordinator.restore_unlogged(decision.into()).unwrap();
+    assert!(coordinator.take_due(NOW).is_empty() && !coordinator.is_over(id));
+    coordinator.on_logged(id);
+    assert_eq!(coordinator.take_due(NOW).len(), 1);
 }

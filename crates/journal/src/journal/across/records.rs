@@ -277,7 +277,7 @@ impl<C> Journal<C> {
             Ok(())
         } else if is_decision {
             across.unsent.push_back(Unsent { id, version: 0, position: None });
-            across.coordinator.restore(record)
+            across.coordinator.restore_unlogged(record)
         } else {
             across.site.locks.restore(record, now)
         };
