@@ -1,8 +1,13 @@
 //! Runs the state machines of `kvorum-quorum`, with a task for each request.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Mutex;
+use std::task::Poll;
 use std::time::Duration;
 
 use kvorum_quorum::{Effect, HedgeBudget, Input, Outcome, Quorums, Read, ReplicaSet, Write};
@@ -37,6 +42,8 @@ pub struct NoQuorum<E> {
     pub outcome: Outcome,
     /// The errors so far, by replica.
     pub errors: BTreeMap<usize, E>,
+    /// The messages of the requests that have panicked, by replica. Each counts as a failure.
+    pub panics: BTreeMap<usize, String>,
 }
 
 impl<E: fmt::Display> fmt::Display for NoQuorum<E> {
@@ -47,6 +54,9 @@ impl<E: fmt::Display> fmt::Display for NoQuorum<E> {
         })?;
         for (replica, error) in &self.errors {
             write!(f, "; replica {replica}: {error}")?;
+        }
+        for (replica, message) in &self.panics {
+            write!(f, "; the request to replica {replica} panicked: {message}")?;
         }
         Ok(())
     }
@@ -175,16 +185,24 @@ impl<E: Send + 'static> Written<E> {
     }
 }
 
+/// How the request to one replica has ended.
+enum Reply<T, E> {
+    Response(T),
+    Error(E),
+    Panic(String),
+}
+
 /// The requests of one operation, and their results.
 #[derive(Debug)]
 struct Requests<T, E> {
     started: Instant,
     deadline: Duration,
     effects: Vec<Effect>,
-    sender: mpsc::Sender<(usize, Result<T, E>)>,
-    receiver: mpsc::Receiver<(usize, Result<T, E>)>,
+    sender: mpsc::Sender<(usize, Reply<T, E>)>,
+    receiver: mpsc::Receiver<(usize, Reply<T, E>)>,
     responses: BTreeMap<usize, T>,
     errors: BTreeMap<usize, E>,
+    panics: BTreeMap<usize, String>,
 }
 
 impl<T: Send + 'static, E: Send + 'static> Requests<T, E> {
@@ -198,6 +216,7 @@ impl<T: Send + 'static, E: Send + 'static> Requests<T, E> {
             receiver,
             responses: BTreeMap::new(),
             errors: BTreeMap::new(),
+            panics: BTreeMap::new(),
         }
     }
 
@@ -214,11 +233,11 @@ impl<T: Send + 'static, E: Send + 'static> Requests<T, E> {
         let left = self.deadline.saturating_sub(self.now());
         for effect in self.effects.drain(..) {
             let (Effect::Send { replica } | Effect::Repair { replica }) = effect else { continue };
-            let response = timeout(left, request(replica));
+            let response = timeout(left, reply_of(request(replica)));
             let sender = self.sender.clone();
             tokio::spawn(async move {
-                if let Ok(result) = response.await {
-                    let _ = sender.send((replica, result)).await;
+                if let Ok(reply) = response.await {
+                    let _ = sender.send((replica, reply)).await;
                 }
             });
         }
@@ -227,11 +246,15 @@ impl<T: Send + 'static, E: Send + 'static> Requests<T, E> {
     /// The next result, or `None` if the state machine's timer is `due` first.
     async fn next(&mut self, due: Duration) -> Option<Input> {
         match timeout(due.saturating_sub(self.now()), self.receiver.recv()).await.ok()?? {
-            (replica, Ok(response)) => {
+            (replica, Reply::Response(response)) => {
                 self.responses.insert(replica, response);
                 Some(Input::Answer { replica })
             }
-            (replica, Err(error)) => {
+            (replica, Reply::Panic(message)) => {
+                self.panics.insert(replica, message);
+                Some(Input::Error { replica })
+            }
+            (replica, Reply::Error(error)) => {
                 self.errors.insert(replica, error);
                 Some(Input::Error { replica })
             }
@@ -241,9 +264,32 @@ impl<T: Send + 'static, E: Send + 'static> Requests<T, E> {
     fn check(&mut self, outcome: Option<Outcome>) -> Result<(), NoQuorum<E>> {
         match outcome.expect("the operation has ended") {
             Outcome::Reached => Ok(()),
-            outcome => Err(NoQuorum { outcome, errors: std::mem::take(&mut self.errors) }),
+            outcome => Err(NoQuorum {
+                outcome,
+                errors: std::mem::take(&mut self.errors),
+                panics: std::mem::take(&mut self.panics),
+            }),
         }
     }
+}
+
+/// Runs a request. A panic would otherwise end its task without a reply, and look like a timeout.
+async fn reply_of<T, E>(request: impl Future<Output = Result<T, E>>) -> Reply<T, E> {
+    let mut request = pin!(request);
+    // A request that has panicked is never polled again, so nothing sees its broken state.
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| request.as_mut().poll(context))) {
+        Ok(Poll::Pending) => Poll::Pending,
+        Ok(Poll::Ready(Ok(response))) => Poll::Ready(Reply::Response(response)),
+        Ok(Poll::Ready(Err(error))) => Poll::Ready(Reply::Error(error)),
+        Err(payload) => Poll::Ready(Reply::Panic(panic_message(&*payload))),
+    })
+    .await
+}
+
+fn panic_message(payload: &(dyn Any + Send)) -> String {
+    let formatted = payload.downcast_ref::<String>().map(String::as_str);
+    let literal = payload.downcast_ref::<&str>().copied();
+    formatted.or(literal).unwrap_or("no message").to_owned()
 }
 
 #[cfg(test)]
@@ -316,6 +362,22 @@ mod tests {
             assert_eq!(tokio::spawn(replicas.clone().read()).await.unwrap().unwrap(), 2);
             assert_eq!(*lock(&replicas.versions), [2; 3]);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_panics_counts_as_a_failure_and_is_named() {
+        async fn request(replica: usize, first_healthy: usize) -> Result<(), &'static str> {
+            assert!(replica >= first_healthy, "bug {replica}");
+            Ok(())
+        }
+        let written = coordinator().write(|replica| request(replica, 1)).await.unwrap();
+        assert_eq!(written.missed().await, [0]);
+        let error = coordinator().read(|replica| request(replica, 2)).await.unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "too many replicas failed; the request to replica 0 panicked: bug 0; the request to \
+             replica 1 panicked: bug 1"
+        );
     }
 
     #[tokio::test(start_paused = true)]
