@@ -9,6 +9,7 @@ mod centres;
 mod churn;
 mod docker_context;
 mod follow;
+mod gossip;
 mod install;
 mod large;
 mod moves;
@@ -80,6 +81,8 @@ enum Part {
     Large,
     /// Compiles each crate alone, and runs its example project against its package.
     Crates,
+    /// Forms a gossip group with kvorum-tokio across network namespaces; needs root.
+    Gossip,
     /// Compiles and lints the packages in benches/; needs a C++ compiler and libclang.
     Benches,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
@@ -156,6 +159,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Churn => churn::run,
             Part::Large => large::run,
             Part::Crates => crates,
+            Part::Gossip => gossip::run,
             Part::Benches => benches::run,
             Part::Packages => packages::run,
             Part::DockerContext => docker_context::run,
