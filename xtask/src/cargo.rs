@@ -20,12 +20,14 @@ pub(crate) struct Metadata {
     pub(crate) target_directory: PathBuf,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) version: String,
     pub(crate) description: Option<String>,
     pub(crate) documentation: Option<String>,
+    pub(crate) repository: Option<String>,
+    pub(crate) manifest_path: PathBuf,
     pub(crate) keywords: Vec<String>,
     pub(crate) categories: Vec<String>,
     /// The table `package.metadata`.
@@ -37,7 +39,7 @@ pub(crate) struct Package {
     pub(crate) targets: Vec<Target>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 pub(crate) struct Dependency {
     pub(crate) name: String,
     /// The version requirement; `*` if there is none.
@@ -52,7 +54,7 @@ pub(crate) struct Dependency {
     pub(crate) target: Option<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(crate) struct Target {
     kind: Vec<String>,
 }
@@ -60,6 +62,28 @@ pub(crate) struct Target {
 impl Metadata {
     pub(crate) fn published(&self) -> impl Iterator<Item = &Package> {
         self.packages.iter().filter(|package| package.is_published())
+    }
+
+    /// The published crates with these names or short names, and all of the workspace that they
+    /// need. No names stand for all published crates.
+    pub(crate) fn with_dependencies(&self, names: &[String]) -> Result<Self> {
+        let mut waiting: Vec<&str> = names.iter().map(String::as_str).collect();
+        if waiting.is_empty() {
+            waiting.extend(self.published().map(|package| package.name.as_str()));
+        }
+        let mut found = BTreeMap::new();
+        while let Some(name) = waiting.pop() {
+            let is_named = |package: &&Package| short_name(&package.name) == short_name(name);
+            let package = self.published().find(is_named).with_context(|| {
+                format!("no published crate is named `{name}`; crates/README.md lists them")
+            })?;
+            if found.insert(&package.name, package.clone()).is_none() {
+                let siblings = package.dependencies.iter().filter(|on| on.is_published_sibling());
+                waiting.extend(siblings.map(|sibling| sibling.name.as_str()));
+            }
+        }
+        let target_directory = self.target_directory.clone();
+        Ok(Self { packages: found.into_values().collect(), target_directory })
     }
 
     /// An argument for Cargo that enables every feature that users may rely on.
@@ -214,6 +238,26 @@ pub(crate) mod tests {
         packages[1].dependencies[0].kind = Some("dev".into());
         let order = in_dependency_order(&packages).unwrap();
         assert_eq!(Vec::from_iter(order.iter().map(|it| &it.name)), ["b", "c", "a"]);
+    }
+
+    #[test]
+    fn a_selection_has_all_that_its_crates_need_and_nothing_else() {
+        let packages = vec![
+            package("kvorum-app", "1.0.0", &[("kvorum-middle", "^1")]),
+            package("kvorum-base", "1.0.0", &[]),
+            package("kvorum-middle", "1.0.0", &[("kvorum-base", "^1")]),
+            package("kvorum-other", "1.0.0", &[("kvorum-base", "^1")]),
+            Package { publish: Some(Vec::new()), ..package("private", "1.0.0", &[]) },
+        ];
+        let workspace = Metadata { packages, ..Metadata::default() };
+        let select = |name: &str| {
+            let selected = workspace.with_dependencies(&[name.to_owned()])?.packages;
+            anyhow::Ok(Vec::from_iter(selected.into_iter().map(|package| package.name)))
+        };
+        assert_eq!(select("app").unwrap(), ["kvorum-app", "kvorum-base", "kvorum-middle"]);
+        assert_eq!(select("kvorum-base").unwrap(), ["kvorum-base"]);
+        assert!(select("private").is_err() && select("typo").is_err());
+        assert_eq!(workspace.with_dependencies(&[]).unwrap().packages.len(), 4);
     }
 
     #[test]

@@ -4,13 +4,15 @@
 
 mod manifest;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
 
 use crate::archives::{self, Files};
-use crate::{cargo, examples};
+use crate::cargo::{self, Metadata};
+use crate::examples;
 
 const DOCUMENTS: [&str; 2] = ["README.md", "CHANGELOG.md"];
 const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
@@ -18,14 +20,23 @@ const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
 pub(crate) fn check(root: &Path) -> Result<()> {
     let metadata = cargo::metadata(root)?;
     let packages = archives::package(root, &metadata)?;
+    crate::report("crates that are not ready to publish", &problems(root, &metadata, &packages)?)
+}
+
+/// The problems of these `packages`, which may be only some of the workspace.
+pub(crate) fn problems(
+    root: &Path,
+    metadata: &Metadata,
+    packages: &BTreeMap<String, Files>,
+) -> Result<Vec<String>> {
     let mut licences = Files::new();
     for name in LICENCES {
         licences.insert(name.into(), fs::read(root.join(name))?);
     }
     let mut problems = Vec::new();
     for package in metadata.published() {
-        let files = &packages[&package.name];
-        let mut found = manifest::problems(package, &metadata);
+        let Some(files) = packages.get(&package.name) else { continue };
+        let mut found = manifest::problems(package, metadata);
         found.extend(missing_files(files, &licences));
         found.extend(crate::links::problems(files));
         let project = Path::new(examples::FOLDER).join(cargo::short_name(&package.name));
@@ -34,7 +45,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         }
         problems.extend(found.iter().map(|problem| format!("{}: {problem}", package.name)));
     }
-    crate::report("crates that are not ready to publish", &problems)
+    Ok(problems)
 }
 
 fn missing_files(files: &Files, licences: &Files) -> Vec<String> {

@@ -37,7 +37,7 @@ Examples:
   cargo xtask crates      check the crates' metadata, files and links
   cargo xtask examples    run a small project for each packaged crate
   cargo xtask seeds       record the seeds that the simulator's tests try first
-  cargo xtask release     check the versions, and do a dry run of publishing
+  cargo xtask release     check and rehearse the release of some or all crates
   cargo xtask package     build the Debian package
   cargo xtask pgo         build a faster kvnode, with profile-guided optimisation
   cargo xtask acceptance  run the checks that are too slow for CI"
@@ -81,8 +81,8 @@ enum Task {
     Package(package::Args),
     /// Build the programs, kvnode with profile-guided optimisation, and print their directory.
     Pgo(pgo::Args),
-    /// Find the crates that changed since the last release, check their versions, and do a dry run
-    /// of publishing them. Publishes nothing.
+    /// Check and package crates with their dependencies, do a dry run of publishing them, and print
+    /// the commands in order. Publishes nothing.
     Release(release::prepare::Args),
     /// Check that every standalone crate can be packaged and built from its package.
     PublishCheck,

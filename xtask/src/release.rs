@@ -1,6 +1,9 @@
 //! The source of a released commit, unpacked from Git into `target/released/COMMIT`, and the
 //! preparation of the next release: `plan` decides, and `prepare` gathers its inputs and acts.
 
+mod baseline;
+mod commands;
+mod listing;
 mod plan;
 pub(crate) mod prepare;
 
@@ -13,7 +16,8 @@ use anyhow::{Context, Result};
 use crate::cargo;
 use crate::process::{NAMES, Programs};
 
-/// The newest released commit.
+/// The commit of the newest release of all crates and programs. A crate that was released alone
+/// since then has a tag.
 pub(crate) const LATEST: &str = "5cb9c4f";
 
 /// The packages whose names belong to other projects on crates.io, each with the library that its

@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Result;
-use semver::{Version, VersionReq};
+use semver::Version;
 
 use crate::archives::Files;
-use crate::cargo::{self, Metadata, Package};
+use crate::cargo::{self, Dependency, Metadata, Package};
 
 /// The manifest as written. Users get the generated one, which includes what is inherited.
 const ORIGINAL_MANIFEST: &str = "Cargo.toml.orig";
 
-/// The crates of one commit.
+/// Some crates with all that they need, or the last released version of each.
 #[derive(Default)]
 pub(super) struct Workspace {
     pub(super) metadata: Metadata,
@@ -59,7 +59,7 @@ pub(super) fn plan(released: &Workspace, current: &Workspace) -> Result<Plan> {
         let changelog = String::from_utf8_lossy(changelog);
 
         let mut problems = Vec::from_iter(bump.problem(&changelog));
-        problems.extend(stale_requirements(package, &bumps));
+        problems.extend(stale_requirements(package, current));
         if !has_entry(&changelog, &package.version) {
             problems.push(format!("describe it in CHANGELOG.md under `## {}`", package.version));
         }
@@ -137,18 +137,22 @@ fn reason(
 }
 
 /// A crate is tested only with the current version of its siblings, so it must accept no older one.
-fn stale_requirements(package: &Package, bumps: &BTreeMap<&str, Bump>) -> BTreeSet<String> {
-    let siblings = package.dependencies.iter().filter(|it| it.is_published_sibling());
-    siblings
-        .filter_map(|dependency| {
-            let Bump { old, new } = bumps.get(dependency.name.as_str())?;
-            let requirement = VersionReq::parse(&dependency.req).unwrap_or(VersionReq::STAR);
-            let accepts_old = old.as_ref().is_some_and(|it| it != new && requirement.matches(it));
-            (accepts_old || !requirement.matches(new)).then(|| {
-                format!("require version {new} of {}, in the workspace's manifest", dependency.name)
-            })
-        })
-        .collect()
+/// That includes a sibling which was released alone earlier, and is unchanged now.
+fn stale_requirements(package: &Package, current: &Workspace) -> BTreeSet<String> {
+    let mut problems = BTreeSet::new();
+    for Dependency { name, req, .. } in
+        package.dependencies.iter().filter(|dependency| dependency.is_published_sibling())
+    {
+        let Some(version) = current.version(name) else { continue };
+        // Build metadata has no meaning in a requirement.
+        let version = version.split_once('+').map_or(version, |(version, _)| version);
+        if req.trim_start_matches(['^', '=']) != version {
+            problems.insert(format!(
+                "require version {version} of {name}, in the workspace's manifest"
+            ));
+        }
+    }
+    problems
 }
 
 /// Whether the changelog has text under a heading that starts with this version.

@@ -65,6 +65,16 @@ fn a_dependent_must_require_the_new_version_and_is_published_too() {
     assert_eq!(after(&[("app", "0.1.1", "", &[("my-core", "^0.1.1")]), core]).problems, [""; 0]);
 }
 
+#[test]
+fn a_dependent_must_also_require_a_version_that_was_released_alone_earlier() {
+    let core = ("my-core", "0.1.1", "new", &[][..]);
+    let current = workspace(&[("app", "0.1.1", "new", APP.3), core]);
+    assert_eq!(
+        plan(&workspace(&[APP, core]), &current).unwrap().problems,
+        ["app: require version 0.1.1 of my-core, in the workspace's manifest"]
+    );
+}
+
 /// The problems of a release of one crate from version `old` to `new`, with this changelog.
 fn problems_with(changelog: &str, old: &str, new: &str) -> Vec<String> {
     let released = workspace(&[("my-core", old, "", &[])]);
