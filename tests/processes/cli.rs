@@ -4,12 +4,16 @@
 mod advice;
 mod autoscale;
 mod backup;
+#[cfg(feature = "slow")]
+mod contexts;
 mod conventions;
 mod dev;
 mod files;
 mod first_steps;
 mod messages;
 pub(crate) mod mistakes;
+#[cfg(feature = "slow")]
+mod one_address;
 #[cfg(feature = "slow")]
 mod readme;
 mod reference;

@@ -22,6 +22,7 @@ fn user_command(program: impl AsRef<OsStr>, cluster: &Cluster) -> Command {
     let mut command = Command::new(program);
     command.current_dir(cluster.path("")).env("KVORUM_ENDPOINT", endpoints.join(","));
     command.env("PATH", format!("{}:{}", binaries().display(), std::env::var("PATH").unwrap()));
+    xtask::process::hide_contexts(&mut command);
     command.env("no_proxy", "127.0.0.1");
     command
 }

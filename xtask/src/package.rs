@@ -1,6 +1,7 @@
 //! Builds the Debian package from the files in `deploy/debian` and `deploy/systemd`.
 
 mod documents;
+mod manual;
 mod tree;
 
 use std::fs;

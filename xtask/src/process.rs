@@ -2,6 +2,7 @@
 
 mod child;
 mod dev;
+pub mod help;
 pub mod http;
 pub mod procfs;
 
@@ -40,13 +41,13 @@ impl Programs {
         &self.0
     }
 
-    /// One of the programs, without the user's `KVORUM_*` settings.
+    /// One of the programs, without the user's `KVORUM_*` settings and contexts.
     pub fn command(&self, name: &str) -> Command {
         command(&self.0.join(name))
     }
 }
 
-/// A program without input, and without the user's `KVORUM_*` settings.
+/// A program without input, and without the user's `KVORUM_*` settings and contexts.
 pub fn command(program: &Path) -> Command {
     let mut command = Command::new(program);
     for (variable, _) in std::env::vars_os() {
@@ -54,8 +55,27 @@ pub fn command(program: &Path) -> Command {
             command.env_remove(variable);
         }
     }
+    hide_contexts(&mut command);
     command.stdin(Stdio::null());
     command
+}
+
+/// Keeps any `kvctl` or `kvbench` that the command starts from the user's contexts, of which the
+/// current one may be a production cluster.
+pub fn hide_contexts(command: &mut Command) {
+    // Nothing can exist below this path, and nothing can be created there.
+    command.env("XDG_CONFIG_HOME", "/dev/null");
+    // Go and pip keep the addresses of their registries in the same directory.
+    let configured = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
+    let Some(directory) = configured.or_else(|| Some(std::env::home_dir()?.join(".config"))) else {
+        return;
+    };
+    for (variable, file) in [("GOENV", "go/env"), ("PIP_CONFIG_FILE", "pip/pip.conf")] {
+        let file = directory.join(file);
+        if std::env::var_os(variable).is_none() && file.exists() {
+            command.env(variable, file);
+        }
+    }
 }
 
 /// The standard output of a command that must succeed.

@@ -110,6 +110,7 @@ impl Kvbench {
 
     fn command(&self, name: &str, endpoints: &str, value_size: u16) -> Command {
         let mut command = Command::new(&self.program);
+        xtask::process::hide_contexts(&mut command);
         command.args([name, "-e", endpoints, "--records", &self.records.to_string()]);
         command.args(["--value-size", &value_size.to_string()]).args(&self.options);
         command

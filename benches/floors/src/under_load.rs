@@ -85,6 +85,7 @@ impl UnderLoad {
 
     fn command(&self, program: &Path, words: &str) -> Command {
         let mut command = Command::new(program);
+        xtask::process::hide_contexts(&mut command);
         command.args(words.split(' ')).args(["-e", &self.cluster.endpoints]);
         command
     }

@@ -13,7 +13,8 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
-use kvorum_cli::CredentialArgs;
+use kvorum_cli::context::{self, Connection, Selection};
+use kvorum_cli::{CredentialArgs, cluster_id};
 use kvorum_loadgen::driver::Rate;
 
 pub(crate) use check::{CheckArgs, Model};
@@ -45,6 +46,30 @@ pub(crate) struct Args {
     pub(crate) command: Command,
     #[command(flatten)]
     pub(crate) credentials: CredentialArgs,
+    #[arg(skip)]
+    context: Selection,
+}
+
+impl Args {
+    /// Takes the settings that no flag or variable gives from the context.
+    pub(crate) async fn apply_context(&mut self) -> Result<(), crate::Error> {
+        let cluster = match &mut self.command {
+            Command::Load(load) => &mut load.target.cluster,
+            Command::Run(run) => &mut run.target.cluster,
+            Command::Verify(verify) => &mut verify.cluster,
+            _ => return Ok(()),
+        };
+        let given = cluster.keyspace.clone();
+        let Cluster { endpoints, keyspace, .. } = cluster;
+        let connection = Connection { endpoints, keyspace, credentials: &mut self.credentials };
+        if self.context.apply(crate::KVBENCH, connection)?.is_some() {
+            let (endpoints, credentials) = (cluster.endpoints.clone(), self.credentials.load()?);
+            cluster.endpoints =
+                cluster_id::confirm(endpoints, &credentials, cluster.timeout).await?;
+        }
+        cluster.has_keyspace_of_context = cluster.keyspace != given;
+        Ok(())
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -183,8 +208,9 @@ pub(crate) enum Output {
 }
 
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
-    let matches = Args::command().try_get_matches_from(args)?;
+    let matches = context::add_flag(Args::command()).try_get_matches_from(args)?;
     let mut args = Args::from_arg_matches(&matches)?;
+    args.context = Selection::new(context::flag_values(&matches), &matches)?;
     crate::KVBENCH.check_variables(&matches)?;
     if let (Command::Run(run), Some((_, flags))) = (&mut args.command, matches.subcommand()) {
         run.complete(flags.value_source("records") != Some(ValueSource::DefaultValue));

@@ -28,7 +28,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn perform(args: Args) -> Result<ExitCode, Error> {
+fn perform(mut args: Args) -> Result<ExitCode, Error> {
+    block_on(args.apply_context())?;
     let credentials = || args.credentials.load();
     match args.command {
         Command::Load(args) => block_on(load::load(&args, credentials()?))?,

@@ -3,6 +3,7 @@
 
 pub(crate) mod completions;
 mod options;
+mod overview;
 mod strong;
 mod suggestions;
 
@@ -11,10 +12,10 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use clap_complete::Shell;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use kvorum_bulk::RedisUrl;
-use kvorum_cli::{CredentialArgs, duration, endpoint};
+use kvorum_cli::context::{self, Connection, Selection};
+use kvorum_cli::{CredentialArgs, Failure, duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
@@ -23,6 +24,7 @@ pub(crate) use options::{
 };
 pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs};
 
+use self::completions::CompletionsArgs;
 use crate::KVCTL;
 use crate::backup::args::{BackupCommand, RestoreArgs};
 use crate::cert::CertCommand;
@@ -32,6 +34,8 @@ use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
 use crate::cluster::node::NodeCommand;
+use crate::context::ContextCommand;
+use crate::data::token;
 use crate::monitor::args::{BigkeysArgs, BundleArgs, ClientsArgs, DiskArgs, HotkeysArgs, TopArgs};
 use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
 
@@ -44,7 +48,8 @@ use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
   kvctl put user:1 Ada
   kvctl get user:1 -o json
   kvctl -e 127.0.0.1:7410 status
-  KVORUM_ENDPOINT=n1:7400,n2:7400 kvctl import packages.tsv
+  kvctl context add prod -e n1:7400,n2:7400
+  kvctl --context prod import packages.tsv
 
 Exit codes: 0 success, 1 not found or condition not met, 2 usage error,
 3 unavailable, timed out or indeterminate, 4 rejected, 5 any other error."
@@ -69,7 +74,7 @@ pub(crate) struct Global {
         env = "KVORUM_ENDPOINT",
         default_value = "127.0.0.1:7400",
         value_delimiter = ',',
-        value_parser = |text: &str| endpoint::normalise(text, 7400),
+        value_parser = |text: &str| endpoint::normalise(text, endpoint::CLIENT_PORT),
         global = true
     )]
     pub(crate) endpoints: Vec<String>,
@@ -97,6 +102,17 @@ pub(crate) struct Global {
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) credentials: CredentialArgs,
+    #[arg(skip)]
+    pub(crate) context: Selection,
+}
+
+impl Global {
+    /// Takes the settings that no flag or variable gives from the context. Returns its name, if the
+    /// command goes to its endpoints.
+    pub(crate) fn apply_context(&mut self) -> Result<Option<String>, Failure> {
+        let Global { endpoints, keyspace, credentials, context, .. } = self;
+        context.apply(KVCTL, Connection { endpoints, keyspace, credentials })
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -341,8 +357,9 @@ cluster show). Reads and writes do not depend on the voters.")]
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Add, replace, decommission and remove nodes
+    /// List, add, replace, decommission and remove nodes
     #[command(after_help = "Examples:
+  kvctl node list
   kvctl node leave n4 --wait
   kvctl node remove --lost n3
   kvctl node set n1 --weight 4
@@ -396,7 +413,7 @@ Clients without a token are the user `anonymous`, who has all rights until
         #[command(subcommand)]
         command: UserCommand,
     },
-    /// Create and revoke the tokens of users
+    /// Create, list and revoke the tokens of users
     #[command(after_help = "Examples:
   kvctl token create shop --ttl 90d > shop.token
   kvctl token revoke 3f9a0c1d5e7b2468")]
@@ -472,6 +489,14 @@ if no node responds.")]
         #[arg(long, value_name = "DURATION", value_parser = kvorum_cli::duration::parse)]
         wait: Option<Duration>,
     },
+    /// List recent events, such as failures of nodes and changes of keyspaces
+    #[command(after_help = "Examples:
+  kvctl events
+  kvctl events -o json | jq '.events[] | select(.kind == \"down\")'
+
+Lists the last 200 events that the responding node has seen since it started,
+the oldest first. To follow the members as they change, use status --watch.")]
+    Events,
     /// Show live request rates, latency and resource usage of all nodes
     Top(TopArgs),
     /// Show the keys that take a large share of the reads or writes
@@ -604,20 +629,35 @@ a node did not respond, and with 5 if one failed or is too old for this command.
 
 A strong keyspace with placement single, range or tag starts a second history if
 a majority of its replicas loses writes. Nodes never merge two histories: they
-set the outvoted copy aside. These commands need the right admin, and connect to
-every node.")]
+set the outvoted copy aside. These commands need the right admin, and ask every
+node.")]
     History(HistoryCommand),
+    /// Save the settings of clusters under names, and switch between them
+    #[command(after_help = "Examples:
+  kvctl context add prod -e db1,db2 --tls-ca ca.crt --token-file my.token
+  kvctl --context prod status                  for one command
+  kvctl context use prod                       from now on
+
+A command of kvctl or kvbench uses the context that --context names, or else
+KVORUM_CONTEXT, or else the current one. Flags and variables win over it. If -e
+or KVORUM_ENDPOINT names an endpoint that the current context lacks, that context
+is not used, so its token goes to no other cluster; name it to use it anyway.
+
+Contexts are kept in kvorum/contexts.toml under XDG_CONFIG_HOME or ~/.config.
+The file holds no secret.")]
+    Context {
+        #[command(subcommand)]
+        command: ContextCommand,
+    },
     /// Print a shell completion script
     #[command(after_help = "Examples:
   kvctl completions bash > /etc/bash_completion.d/kvctl
   kvctl completions zsh > ~/.zfunc/_kvctl
 
-The bash, zsh and fish scripts also complete keyspace names. They query the node
-in KVORUM_ENDPOINT, or the local node if it is not set.")]
-    Completions {
-        /// Shell to generate the script for
-        shell: Shell,
-    },
+The bash and zsh scripts also complete the names of keyspaces, nodes, users and
+contexts, and the fish script does so for flags. They ask the cluster that the
+command would use.")]
+    Completions(CompletionsArgs),
 }
 
 impl Command {
@@ -644,24 +684,32 @@ impl Command {
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
     let improve = |error| suggestions::improve(error, &definition());
     let line: Vec<_> = args.collect();
-    let matches = Args::command().try_get_matches_from(&line).map_err(|error| {
+    let matches = definition().try_get_matches_from(&line).map_err(|error| {
+        if overview::wants_long_help(&error, &line) {
+            let help =
+                overview::with_long_help(arguments()).try_get_matches_from(["kvctl", "--help"]);
+            return help.err().unwrap_or(error);
+        }
         // An error quotes the offending argument, which must not reveal a password.
-        let redacted = Args::command().try_get_matches_from(line.iter().map(without_password));
+        let redacted = definition().try_get_matches_from(line.iter().map(without_password));
         improve(redacted.err().unwrap_or(error))
     })?;
     let mut args = Args::from_arg_matches(&matches).map_err(improve)?;
+    args.global.context = select_context(&mut args.command, &matches)?;
     // An import from Redis has another default: the keyspace that the Redis port serves.
     if let Command::Import(import) = &args.command
         && let Some(Ok(url)) = import.redis_url()
         && matches.value_source("keyspace") == Some(ValueSource::DefaultValue)
     {
         args.global.keyspace = format!("db{}", url.database());
+        args.global.context.keep_keyspace();
     }
     if let Command::Export(export) = &args.command
         && let Some(Ok(url)) = export.redis_url()
         && matches.value_source("keyspace") == Some(ValueSource::DefaultValue)
     {
         args.global.keyspace = format!("db{}", url.database());
+        args.global.context.keep_keyspace();
     }
     if matches.value_source("keyspace") != Some(ValueSource::DefaultValue) {
         match &mut args.command {
@@ -692,6 +740,30 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     Ok(args)
 }
 
+/// Divides the values of `--context` into the name of a context, and the causal context of a write.
+fn select_context(command: &mut Command, matches: &ArgMatches) -> Result<Selection, clap::Error> {
+    let invalid = |why: &str| {
+        clap::Error::raw(ErrorKind::InvalidValue, format!("invalid value for '--context': {why}"))
+    };
+    let mut names = Vec::new();
+    for value in context::flag_values(matches) {
+        let Err(why_no_name) = context::check_name(&value) else {
+            names.push(value);
+            continue;
+        };
+        let causal = match command {
+            Command::Put(put) => &mut put.context,
+            Command::Del(del) if del.prefix.is_none() => &mut del.context,
+            _ => return Err(invalid(&why_no_name)),
+        };
+        let parsed = token::parse(&value).map_err(|why| invalid(&format!("{why}; {why_no_name}")));
+        if causal.replace(parsed?).is_some() {
+            return Err(invalid("a write takes only one causal context"));
+        }
+    }
+    Selection::new(names, matches)
+}
+
 fn without_password(argument: &OsString) -> OsString {
     let text = argument.to_string_lossy();
     if !RedisUrl::is_meant(&text) {
@@ -706,7 +778,22 @@ pub(crate) fn bytes(argument: OsString) -> Bytes {
 }
 
 pub(crate) fn definition() -> clap::Command {
-    Args::command()
+    overview::with_short_help(arguments())
+}
+
+fn arguments() -> clap::Command {
+    let with_causal_context = |write: clap::Command| {
+        write.mut_arg(context::FLAG, |flag| {
+            flag.value_name("CONTEXT").help(
+                "Causal context from an earlier `get`, to replace the versions that it returned; \
+                 or the name of a cluster's context. Give the flag twice for both",
+            )
+        })
+    };
+    context::add_flag(Args::command()).mut_subcommands(|command| match command.get_name() {
+        "put" | "del" => with_causal_context(command),
+        _ => command,
+    })
 }
 
 #[cfg(test)]

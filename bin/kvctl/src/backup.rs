@@ -21,7 +21,7 @@ use crate::KVCTL;
 use crate::args::{Global, Output};
 use crate::target::Target;
 
-pub(crate) async fn run(global: Global, command: BackupCommand) -> Result<(), Failure> {
+pub(crate) async fn run(mut global: Global, command: BackupCommand) -> Result<(), Failure> {
     let json = global.output == Output::Json;
     match command {
         BackupCommand::Create(args) => {
@@ -30,7 +30,10 @@ pub(crate) async fn run(global: Global, command: BackupCommand) -> Result<(), Fa
         BackupCommand::List(args) => list::run(&args, json).await,
         BackupCommand::Verify(args) => verify::run(&args, json).await,
         BackupCommand::Prune(args) => prune::run(args, json).await,
-        BackupCommand::Export(args) => export::run(args, &global.keyspace, json).await,
+        BackupCommand::Export(args) => {
+            global.apply_context()?;
+            export::run(args, &global.keyspace, json).await
+        }
     }
 }
 

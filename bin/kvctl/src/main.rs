@@ -1,11 +1,12 @@
 //! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
 //! its result to an exit code. The commands are in `data`, `transfer`, `backup`, `cluster`,
-//! `security`, `inspect` and `monitor`. Their screens are in `kvorum_inspect::internal`.
+//! `security`, `inspect`, `monitor` and `context`. Their screens are in `kvorum_inspect::internal`.
 
 mod args;
 mod backup;
 mod cert;
 mod cluster;
+mod context;
 mod data;
 mod inspect;
 mod monitor;
@@ -20,6 +21,7 @@ use kvorum_cli::{Failure, Program};
 
 use args::{Args, Command};
 use cluster::keyspace::KeyspaceCommand;
+use output::failure;
 use target::Target;
 
 const KVCTL: Program = Program("kvctl");
@@ -27,16 +29,18 @@ const KVCTL: Program = Program("kvctl");
 fn main() -> ExitCode {
     kvorum_cli::signals::keep_default_actions();
     let line: Vec<_> = std::env::args_os().collect();
-    let args = match args::parse(line.iter().cloned()) {
-        Ok(args) => args,
-        Err(error) => return KVCTL.usage(&error, &line, args::definition()),
+    let (output, result) = match args::parse(line.iter().cloned()) {
+        Ok(args) => (args.global.output, run(args)),
+        Err(error) => {
+            (failure::requested_output(&line), KVCTL.help(&error, &line, args::definition()))
+        }
     };
-    run(args).unwrap_or_else(|failure| KVCTL.end(Err(failure)))
+    result.unwrap_or_else(|failure| failure::report(failure, output))
 }
 
 fn run(args: Args) -> Result<ExitCode, Failure> {
-    if let Command::Completions { shell } = args.command {
-        return args::completions::print(shell, args.global.output).map(|()| ExitCode::SUCCESS);
+    if let Command::Context { command } = args.command {
+        return context::run(args.global, command).map(|()| ExitCode::SUCCESS);
     }
     if let Command::Cert { command } = args.command {
         return cert::run(command, args.global.output).map(|()| ExitCode::SUCCESS);
@@ -52,6 +56,10 @@ fn run(args: Args) -> Result<ExitCode, Failure> {
 async fn command(args: Args) -> Result<ExitCode, Failure> {
     if let Command::Backup { command } = args.command {
         return backup::run(args.global, command).await.map(|()| ExitCode::SUCCESS);
+    }
+    if let Command::Completions(completions) = args.command {
+        let done = args::completions::run(completions, args.global.output).await;
+        return done.map(|()| ExitCode::SUCCESS);
     }
     if let Command::Lock(lock) = args.command {
         return data::lock::run(args.global, lock).await;
@@ -89,6 +97,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Status(args) if args.watch => inspect::watch::run(&target, args.interval).await,
         Command::Status(args) => inspect::members::status(&target, args.wide).await,
         Command::Health { wait } => inspect::health::run(&target, wait).await,
+        Command::Events => monitor::events::run(&target).await,
         Command::Top(top) => monitor::top::run(&target, top).await,
         Command::Hotkeys(args) => monitor::hot_keys::run(&target, args).await,
         Command::Bigkeys(args) => monitor::causes::big_keys(&target, args).await,
@@ -106,7 +115,8 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Verify => inspect::members::verify(&target).await,
         Command::Backup { .. }
         | Command::Cert { .. }
-        | Command::Completions { .. }
+        | Command::Completions(_)
+        | Command::Context { .. }
         | Command::Lock(_) => {
             unreachable!("they are dispatched without a client")
         }

@@ -1,6 +1,7 @@
 //! Printing shared by the commands. The texts are in `kvorum_inspect::internal`.
 
 pub(crate) mod ask;
+pub(crate) mod failure;
 pub(crate) mod private;
 pub(crate) mod terminal;
 

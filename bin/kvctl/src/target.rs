@@ -1,24 +1,24 @@
-//! The context that every command runs in: the client, the endpoints and the output format.
+//! What every command works with: the client, the endpoints and the output format.
 
-use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use kvorum_cli::cluster_id::endpoints_in_cluster;
+use kvorum_cli::endpoint::split_cluster_id;
 use kvorum_cli::{Exit, Failure, one_line};
-use kvorum_client::{Client, Config, Credentials, Error, Keyspace, Retry, Route};
-use tokio::task::JoinSet;
+use kvorum_client::{Client, Config, Credentials, Keyspace, Retry, Route};
+use kvorum_inspect::internal::wording::amended;
 
 use crate::KVCTL;
 use crate::args::{Global, Output};
 use crate::output::quoted;
 
-/// How long to wait for the remaining nodes once one has confirmed the cluster id.
-const CLUSTER_CHECK_GRACE: Duration = Duration::from_millis(300);
-
 /// The client, and the global flags that it was built from.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) client: Client,
+    /// The name of the context whose endpoints these are.
+    context: Option<String>,
     pub(crate) credentials: Credentials,
     pub(crate) endpoints: String,
     pub(crate) keyspace: String,
@@ -46,10 +46,18 @@ impl Target {
         Target::build(global, &|config| config.retry(Retry::OnceAround).member_failover(true)).await
     }
 
-    async fn build(global: Global, adjust: &dyn Fn(Config) -> Config) -> Result<Target, Failure> {
-        let Global { endpoints, keyspace, output, timeout, credentials } = global;
-        let credentials = credentials.load()?;
-        let (cluster, mut endpoints) = split_cluster_id(endpoints)?;
+    async fn build(
+        mut global: Global,
+        adjust: &dyn Fn(Config) -> Config,
+    ) -> Result<Target, Failure> {
+        let context = global.apply_context()?;
+        let Global { endpoints, keyspace, output, timeout, credentials, .. } = global;
+        let credentials = credentials.load().map_err(|failure| match &context {
+            Some(name) => amended(failure, |message| format!("{message}; the context is `{name}`")),
+            None => failure,
+        })?;
+        let (cluster, mut endpoints) =
+            split_cluster_id(endpoints).map_err(|message| Failure::new(Exit::Usage, message))?;
         let client = |endpoints: &[String], cluster: Option<&str>| {
             let mut config = Config::new(endpoints).route(Route::Endpoints);
             if let Some(cluster) = cluster {
@@ -68,7 +76,7 @@ impl Target {
         }
         let client = client(&endpoints, cluster.as_deref())?;
         let endpoints = endpoints.join(",");
-        Ok(Target { client, credentials, endpoints, keyspace, output, timeout })
+        Ok(Target { client, context, credentials, endpoints, keyspace, output, timeout })
     }
 
     /// Fetches the settings of the selected keyspace, retrying transient failures until the
@@ -86,6 +94,15 @@ impl Target {
                 format!("cannot {what}: there is no keyspace `{name}`; see kvctl keyspace list"),
             )
         })
+    }
+
+    /// Names the cluster for a question: "cluster 4f2a (context `prod`, at db1:7400)". The client
+    /// is pinned to that id afterwards, so the answer applies to no other cluster.
+    pub(crate) async fn cluster_phrase(&self) -> Result<String, Failure> {
+        let outline = self.client.outline().await;
+        let id = outline.map_err(|error| Failure::of("read the cluster's id", &error))?.cluster;
+        let context = self.context.as_ref().map_or_default(|name| format!("context `{name}`, "));
+        Ok(format!("cluster {id} ({context}at {})", self.endpoints))
     }
 
     /// Names the selected keyspace for a message: "keyspace `default`".
@@ -113,83 +130,6 @@ impl Target {
     pub(crate) fn wants_json(&self) -> bool {
         self.output == Output::Json
     }
-}
-
-/// Returns the endpoints that confirm membership of the cluster `expected`. Unresponsive ones are
-/// dropped, because a later request to them could reach another cluster.
-async fn endpoints_in_cluster(
-    expected: &str,
-    endpoints: Vec<String>,
-    client: impl Fn(&[String]) -> Result<Client, Failure>,
-) -> Result<Vec<String>, Failure> {
-    let mut asked = JoinSet::new();
-    for (index, endpoint) in endpoints.into_iter().enumerate() {
-        let node = client(std::slice::from_ref(&endpoint))?;
-        asked.spawn(async move { (index, endpoint, node.outline().await, node) });
-    }
-    let (mut confirmed, mut failures) = (BTreeMap::new(), Vec::new());
-    loop {
-        // By the time one node responds, the others have had about as long.
-        let wait = if confirmed.is_empty() { Duration::MAX } else { CLUSTER_CHECK_GRACE };
-        let Ok(Some(joined)) = tokio::time::timeout(wait, asked.join_next()).await else { break };
-        let (index, endpoint, outline, node) =
-            joined.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()));
-        match outline {
-            Ok(outline) if outline.cluster.starts_with(expected) => {
-                confirmed.insert(index, endpoint);
-            }
-            Ok(outline) => {
-                let other = match &*outline.cluster {
-                    "" => "no cluster yet".to_owned(),
-                    cluster => format!("cluster {cluster}"),
-                };
-                // The user may lack the right to see the node's name.
-                let report = node.admin().status().await;
-                let name = report.map_or(endpoint, |report| report.status.answered_by);
-                let message = format!("{name} belongs to {other}, not to {expected}");
-                return Err(Failure::new(Exit::Refused, message));
-            }
-            Err(error) => failures.push(error),
-        }
-    }
-    match failures.into_iter().reduce(merge_errors) {
-        Some(error) if confirmed.is_empty() => Err(Failure::of("check the cluster id", &error)),
-        _ => Ok(confirmed.into_values().collect()),
-    }
-}
-
-/// Merges two errors, so that the result lists all unreachable nodes.
-fn merge_errors(first: Error, second: Error) -> Error {
-    match (first, second) {
-        (Error::Connect { mut attempts, source }, Error::Connect { attempts: more, .. }) => {
-            attempts.extend(more);
-            Error::Connect { attempts, source }
-        }
-        (_, second) if second.is_denied() => second,
-        (first, _) => first,
-    }
-}
-
-/// Splits the cluster id off endpoints such as `4f2a@10.0.0.1:7400`.
-fn split_cluster_id(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), Failure> {
-    let mut named: Option<String> = None;
-    let mut addresses = Vec::new();
-    for endpoint in endpoints {
-        let Some((cluster, address)) = endpoint.split_once('@') else {
-            addresses.push(endpoint);
-            continue;
-        };
-        let is_id = cluster.len() >= 4 && cluster.chars().all(|digit| digit.is_ascii_hexdigit());
-        let cluster = cluster.to_ascii_lowercase();
-        if !is_id || named.as_ref().is_some_and(|named| *named != cluster) {
-            let what =
-                "expected a single cluster's id, or at least its first four digits, before the @";
-            return Err(Failure::new(Exit::Usage, format!("endpoint `{endpoint}`: {what}")));
-        }
-        named = Some(cluster);
-        addresses.push(address.to_owned());
-    }
-    Ok((named, addresses))
 }
 
 /// Describes an action on a key for error messages: "read `key`".

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-use kvorum_config::{Settings, SettingsError};
+use kvorum_config::{Setting, Settings, SettingsError};
 
 use crate::flags::Flags;
 
@@ -101,13 +101,14 @@ impl LayerArgs {
 }
 
 #[derive(Debug, Parser)]
-#[command(after_help = "\
+#[command(mut_args = hide_setting_from_short_help, after_help = "\
 Node i (counting from 0) is named n{i+1}, stores its data in DIR/n{i+1} and logs to DIR/n{i+1}.log.
 While this command runs it, DIR/n{i+1}.pid holds its process id.
 Its client port is base + 10 i; its peer, HTTP, Redis, Sentinel, Cluster and memcached ports follow.
 If one of the last three is taken, the node starts without it. Data is kept across runs in the same
-directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node. Without
---memory, the nodes share the default memory budget of a single node.
+directory. Ctrl-C stops all nodes. The settings of `kvnode run`, which --help lists, apply to every
+node, or with --add to the new one. Without --memory, the nodes share the default memory budget of a
+single node.
 
 --secure creates a CA, a certificate, a cluster key and the user admin, and requires TLS and tokens.
 The files are in DIR/secure, and the command to connect is printed. From then on, every start in DIR
@@ -118,7 +119,8 @@ Examples:
   kvnode dev --nodes 5 --dir /tmp/k5 --base-port 8400
   kvnode dev --engine memory                  data is lost on restart
   kvnode dev --secure                         require TLS and tokens
-  kvnode dev --add                            add a node to the running cluster")]
+  kvnode dev --add                            add a node to the running cluster
+  kvnode dev --add --join manual              start one that waits for kvctl node add or replace")]
 pub(crate) struct DevArgs {
     /// Number of nodes; defaults to 3 for a new cluster, otherwise to the number already in DIR
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
@@ -144,19 +146,30 @@ pub(crate) struct DevArgs {
     pub(crate) flags: Flags,
 }
 
+fn hide_setting_from_short_help(flag: clap::Arg) -> clap::Arg {
+    let is_setting = Setting::all().iter().any(|setting| flag.get_id() == setting.key());
+    flag.hide_short_help(is_setting)
+}
+
 #[cfg(test)]
 mod tests {
     use std::ffi::OsString;
     use std::os::unix::ffi::OsStringExt;
 
     use clap::CommandFactory;
-    use kvorum_config::Setting;
 
     use super::*;
 
     #[test]
     fn the_definition_is_consistent() {
         Args::command().debug_assert();
+    }
+
+    #[test]
+    fn only_the_long_help_of_dev_lists_the_settings() {
+        let help = |flag| Args::try_parse_from(["kvnode", "dev", flag]).unwrap_err().to_string();
+        assert!(help("-h").lines().count() <= 50, "{}", help("-h"));
+        assert!(help("--help").contains("--gc-grace") && !help("-h").contains("--gc-grace"));
     }
 
     #[test]

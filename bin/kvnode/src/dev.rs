@@ -6,10 +6,9 @@ use std::fmt::Display;
 use std::io::Write;
 
 use anyhow::{Context, Result, ensure};
-use kvorum_devcluster::{Cluster, Directory, Event, Node, shell_command};
+use kvorum_devcluster::{Cluster, Directory, Event, Node, joins_by_itself, shell_command};
 
 use crate::args::DevArgs;
-use crate::flags::Flags;
 use crate::{Failure, KVNODE, check_environment};
 
 pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
@@ -105,17 +104,21 @@ async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {
         "the cluster in {} is not secure: restart it with --secure, or omit that flag",
         args.dir.display()
     );
-    if args.flags != Flags::default() {
-        KVNODE.complain("warning: --add ignores settings; the new node gets those of n1");
-    }
     node.ensure_ports_are_free()?;
     settings::check_optional_ports(&mut node);
-    let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
+    let file = settings::settings_for_added_node(directory, &node, &args.flags.0)?;
+    let first = directory.add(&node, &file).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
-    print(format!(
-        "{} is up and receiving its share of the data: {kvctl} layout show --watch",
-        node.name()
-    ));
+    let name = node.name();
+    if joins_by_itself(&file) {
+        print(format!(
+            "{name} is up and receiving its share of the data: {kvctl} layout show --watch"
+        ));
+    } else {
+        print(format!(
+            "{name} is up, and waits for: {kvctl} node add {name}, or node replace OLD {name}"
+        ));
+    }
     Ok(())
 }
 

@@ -20,7 +20,10 @@ def endpoints():
 def kvctl(endpoints):
     def run(*arguments):
         command = ["kvctl", "-e", endpoints[0], "--timeout", f"{TIMEOUT}s", *arguments]
-        return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+        without_contexts = {**os.environ, "XDG_CONFIG_HOME": os.devnull}
+        return subprocess.run(
+            command, check=True, stdout=subprocess.PIPE, text=True, env=without_contexts
+        ).stdout
 
     return run
 

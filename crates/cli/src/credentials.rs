@@ -10,25 +10,25 @@ use crate::{Exit, Failure};
 
 /// Not a flag: other users of a machine can read a command line, and clap shows the values of
 /// variables in its help.
-const TOKEN_VARIABLE: &str = "KVORUM_TOKEN";
+pub(crate) const TOKEN_VARIABLE: &str = "KVORUM_TOKEN";
 /// How much of a token or key file is read. The wrong file could be of any size.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
 const HEADING: &str = "Security options";
 
 // The variables differ from those of `kvnode`, so that a node's environment does not turn every
 // command in its container into one by an administrator.
-#[derive(Debug, Clone, Default, clap::Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, clap::Args, serde::Serialize)]
 #[expect(missing_docs, reason = "clap would use a doc comment as the help of the command")]
 pub struct CredentialArgs {
     /// Use TLS, and trust the certificates in this PEM file
     #[arg(long, value_name = "FILE", env = "KVORUM_TLS_CA", global = true, help_heading = HEADING)]
-    tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
     /// Use TLS, and trust the system's root certificates unless --tls-ca is given
     #[arg(long, global = true, help_heading = HEADING)]
-    tls: bool,
+    pub(crate) tls: bool,
     /// Read the token from this file instead of the variable KVORUM_TOKEN
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
-    token_file: Option<PathBuf>,
+    pub(crate) token_file: Option<PathBuf>,
     /// Send the token to other machines even without TLS, where the network can read it
     #[arg(
         long,
@@ -37,16 +37,16 @@ pub struct CredentialArgs {
         global = true,
         help_heading = HEADING
     )]
-    token_without_tls: bool,
+    pub(crate) token_without_tls: bool,
     /// Act as an admin with the nodes' cluster key; needs TLS, except on loopback
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
-    cluster_key_file: Option<PathBuf>,
+    pub(crate) cluster_key_file: Option<PathBuf>,
     /// Use TLS, and present this certificate, whose common name is the user
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
-    tls_client_cert: Option<PathBuf>,
+    pub(crate) tls_client_cert: Option<PathBuf>,
     /// Private key of --tls-client-cert, if it is not in the same file
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
-    tls_client_key: Option<PathBuf>,
+    pub(crate) tls_client_key: Option<PathBuf>,
 }
 
 impl CredentialArgs {
@@ -65,6 +65,28 @@ impl CredentialArgs {
             credentials = credentials.token(token);
         }
         Ok(credentials)
+    }
+
+    /// Reads the files that the flags name, as [`Self::load`] would.
+    pub(crate) fn check_files(&self) -> Result<(), String> {
+        self.load_tls()?;
+        self.load_token("").map(drop)
+    }
+
+    /// The flags that name files, by their long names.
+    pub(crate) fn files_mut(&mut self) -> [(&'static str, &mut Option<PathBuf>); 5] {
+        [
+            ("tls-ca", &mut self.tls_ca),
+            ("token-file", &mut self.token_file),
+            ("cluster-key-file", &mut self.cluster_key_file),
+            ("tls-client-cert", &mut self.tls_client_cert),
+            ("tls-client-key", &mut self.tls_client_key),
+        ]
+    }
+
+    /// The flags without a value, by their long names.
+    pub(crate) fn switches_mut(&mut self) -> [(&'static str, &mut bool); 2] {
+        [("tls", &mut self.tls), ("token-without-tls", &mut self.token_without_tls)]
     }
 
     // Combinations are checked here, because clap misses those that span a subcommand's name.
@@ -113,11 +135,16 @@ fn cluster_key_token(path: &Path) -> Result<String, String> {
     Ok(Token::from_cluster_key(&keys[0]).expose().to_owned())
 }
 
+/// Whether `text` is a token or a cluster key.
+pub(crate) fn is_secret(text: &str) -> bool {
+    text.parse::<Token>().is_ok() || Token::from_cluster_key_file(text).is_some()
+}
+
 /// Reads a small text file in any encoding that editors and shells produce.
 fn read(path: &Path, flag: &str) -> Result<String, String> {
     let name = path.to_string_lossy();
     let unreadable = |error: &dyn std::error::Error| {
-        if name.parse::<Token>().is_ok() || Token::from_cluster_key_file(&name).is_some() {
+        if is_secret(&name) {
             format!("{flag} takes the name of a file, not the secret itself")
         } else {
             format!("cannot read {name} ({flag}): {error}")

@@ -2,6 +2,9 @@
 
 use std::net::Ipv6Addr;
 
+/// The default of a node's client port.
+pub const CLIENT_PORT: u16 = 7400;
+
 /// Drops `http://` or `grpc://` and a trailing slash, and adds `default_port` where there is no
 /// port. A `CLUSTER@` prefix is kept. Anything else that is malformed is left for the client to
 /// reject.
@@ -32,6 +35,31 @@ pub fn normalise(text: &str, default_port: u16) -> Result<String, String> {
     } else {
         format!("{cluster}{address}")
     })
+}
+
+/// Splits the cluster id off endpoints such as `4f2a@10.0.0.1:7400`.
+///
+/// # Errors
+/// If an id is malformed, or the endpoints name several.
+pub fn split_cluster_id(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), String> {
+    let mut named: Option<String> = None;
+    let mut addresses = Vec::new();
+    for endpoint in endpoints {
+        let Some((cluster, address)) = endpoint.split_once('@') else {
+            addresses.push(endpoint);
+            continue;
+        };
+        let is_id = cluster.len() >= 4 && cluster.chars().all(|digit| digit.is_ascii_hexdigit());
+        let cluster = cluster.to_ascii_lowercase();
+        if !is_id || named.as_ref().is_some_and(|named| *named != cluster) {
+            let what =
+                "expected a single cluster's id, or at least its first four digits, before the @";
+            return Err(format!("endpoint `{endpoint}`: {what}"));
+        }
+        named = Some(cluster);
+        addresses.push(address.to_owned());
+    }
+    Ok((named, addresses))
 }
 
 #[cfg(test)]

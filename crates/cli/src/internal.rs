@@ -5,4 +5,4 @@ mod table;
 mod text;
 
 pub use table::{Align, Cell, Colour, Table, state_colour, supports_colour};
-pub use text::{age, escaped, quoted, size, wrapped};
+pub use text::{age, escaped, exact_duration, exact_size, quoted, size, wrapped};

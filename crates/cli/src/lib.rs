@@ -2,6 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+pub mod cluster_id;
+#[cfg(feature = "program")]
+pub mod context;
 #[cfg(feature = "program")]
 mod credentials;
 pub mod duration;

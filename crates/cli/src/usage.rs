@@ -8,11 +8,24 @@ use std::process::ExitCode;
 use clap::Command;
 use clap::error::ErrorKind;
 
-use crate::{Exit, Program};
+use crate::{Exit, Failure, Program};
 
 impl Program {
     /// Prints a clap error, or the output of `--help` or `--version`, and returns the exit code.
     pub fn usage(self, error: &clap::Error, line: &[OsString], definition: Command) -> ExitCode {
+        self.help(error, line, definition).unwrap_or_else(|failure| self.end(Err(failure)))
+    }
+
+    /// Like [`Self::usage`], but prints only the help and the version.
+    ///
+    /// # Errors
+    /// If `error` is a mistake on the command line.
+    pub fn help(
+        self,
+        error: &clap::Error,
+        line: &[OsString],
+        definition: Command,
+    ) -> Result<ExitCode, Failure> {
         use ErrorKind::{
             DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion,
             MissingSubcommand,
@@ -21,20 +34,20 @@ impl Program {
             DisplayHelp | DisplayVersion | DisplayHelpOnMissingArgumentOrSubcommand => {
                 // A closed pipe is not an error.
                 let _ = error.print();
-                return ExitCode::from(error.exit_code() as u8);
+                Ok(ExitCode::from(error.exit_code() as u8))
             }
             // Without a command, list the available ones.
             MissingSubcommand => {
                 let _ =
                     write!(std::io::stderr(), "{}", subcommand_of(definition, line).render_help());
+                Ok(ExitCode::from(Exit::Usage as u8))
             }
             _ => {
                 let command = subcommand_of(definition, line);
                 let name = command.get_bin_name().unwrap_or(self.0);
-                self.complain(&format!("{}; see {name} --help", error_line(error)));
+                Err(Failure::new(Exit::Usage, format!("{}; see {name} --help", error_line(error))))
             }
         }
-        ExitCode::from(Exit::Usage as u8)
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::transport::session::Failure;
-use crate::transport::socket::TlsFailure;
+use crate::transport::socket::{RedisPort, TlsFailure};
 use crate::{Level, ValueType};
 
 /// The words with which a node's message names a lower level, up to the level's opening quote.
@@ -286,11 +286,12 @@ impl Error {
 }
 
 impl Attempt {
-    /// Whether a node responded on a port other than its client port. The cause then names the
-    /// right port.
+    /// Whether the server responded, but not as a node's client port does. The cause then says
+    /// which port it is.
     #[must_use]
     pub fn is_wrong_port(&self) -> bool {
-        self.cause.downcast_ref().is_some_and(Failure::is_wrong_port)
+        RedisPort::caused(&*self.cause)
+            || self.cause.downcast_ref().is_some_and(Failure::is_wrong_port)
     }
 
     /// Whether only one side speaks TLS, or one does not accept the other's certificate. The cause

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use kvorum_client::Client;
 use tokio::time::{Instant, sleep};
 
 use crate::directory::{PORT_STEP, ports};
@@ -37,8 +38,8 @@ impl Directory {
     }
 
     /// Writes the settings of the [next node](Directory::next_node), has the supervisor start it,
-    /// and waits up to a minute until it is ready and in the layout. Returns the first node, whose
-    /// address clients usually use.
+    /// and waits up to a minute until it is ready, and in the layout if it [joins by
+    /// itself](joins_by_itself). Returns the first node, whose address clients usually use.
     ///
     /// # Errors
     /// A file cannot be written, no process supervises the cluster, or the node is not ready in
@@ -71,9 +72,10 @@ impl Directory {
             sleep(POLL).await;
         }
         let client = client(&first.client, &credentials)?;
+        let gets_data = joins_by_itself(toml);
         while start.elapsed() < JOIN_TIMEOUT {
-            match client.layout().await {
-                Ok(layout) if layout.nodes.iter().any(|it| it.name == node.name) => break,
+            match has_joined(&client, node, gets_data).await {
+                Ok(true) => break,
                 Err(error) if is_refusal(&error) => break,
                 _ => sleep(POLL).await,
             }
@@ -99,4 +101,24 @@ impl Directory {
             self.path.display()
         ))
     }
+}
+
+/// Whether a node with this settings file enters the layout without an operator.
+#[must_use]
+pub fn joins_by_itself(settings: &str) -> bool {
+    let settings = settings.parse::<toml::Table>().unwrap_or_default();
+    settings.get("join").and_then(toml::Value::as_str) != Some("manual")
+}
+
+/// Whether the client's node sees `node` in the layout, or up if it is to get no data.
+async fn has_joined(
+    client: &Client,
+    node: &Node,
+    gets_data: bool,
+) -> Result<bool, kvorum_client::Error> {
+    if gets_data {
+        return Ok(client.layout().await?.nodes.iter().any(|listed| listed.name == node.name));
+    }
+    let members = client.admin().status().await?.status.members;
+    Ok(members.iter().any(|member| member.name == node.name && member.state == "up"))
 }

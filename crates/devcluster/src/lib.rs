@@ -22,6 +22,7 @@ mod shell;
 #[doc = include_str!("../README.md")]
 struct ReadmeExamples;
 
+pub use add::joins_by_itself;
 pub use cluster::{Cluster, Event};
 pub use directory::Directory;
 pub use error::Error;

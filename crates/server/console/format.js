@@ -18,6 +18,14 @@ export const compact = known((value) => scaled(value, 1000, ["", "k", "M", "G"])
 export const micros = known((value) => scaled(value, 1000, [" µs", " ms", " s"]));
 export const bytes = known((value) =>
   scaled(Math.round(value), 1000, [" B", " kB", " MB", " GB", " TB"]));
+/** A setting, without rounding: "20MiB". The unit is the largest that divides it. */
+export const exactBytes = known((value) => {
+  const units = {
+    TiB: 2 ** 40, TB: 1e12, GiB: 2 ** 30, GB: 1e9, MiB: 2 ** 20, MB: 1e6, KiB: 1024, kB: 1000,
+  };
+  const found = Object.entries(units).find(([, size]) => value > 0 && value % size === 0);
+  return found ? `${value / found[1]}${found[0]}` : `${value}B`;
+});
 export const percent = known((share) => `${Number((share * 100).toFixed(share < 0.1 ? 1 : 0))}%`);
 export const clock = known((ms) => new Date(ms).toLocaleTimeString("en-GB"));
 export const day = known((ms) =>

@@ -1,7 +1,7 @@
 // The keyspaces, with their settings, size and load.
 
 import { h } from "./dom.js";
-import { bytes, count, exactDuration, percent, plural, rate } from "./format.js";
+import { bytes, count, exactBytes, exactDuration, percent, plural, rate } from "./format.js";
 import { byName, state, update } from "./model.js";
 import { kvctl } from "./shell.js";
 import {
@@ -15,7 +15,7 @@ const COLUMNS = [
   { title: "Quorum", cell: (it) => it.consistency },
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
   { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : exactDuration(it.ttl_ms)) },
-  { title: "Size limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
+  { title: "Size limit", class: "number", cell: (it) => exactBytes(it.max_pair_bytes || null) },
   { title: "Keys", class: "number", cell: (it) => count(it.keys) },
   { title: "Stored", class: "number", cell: ({ stats }) => bytes(stats?.bytes) },
   { title: "Reads/s", class: "number", cell: ({ stats }) => rate(stats?.reads_per_second) },
@@ -25,7 +25,7 @@ const COLUMNS = [
 const CACHE_COLUMNS = [
   { title: "Keyspace", class: "name", cell: name },
   { title: "Eviction", cell: ({ eviction }) => eviction },
-  { title: "Limit", class: "number", cell: ({ cache }) => bytes(cache.max_bytes) },
+  { title: "Limit", class: "number", cell: ({ cache }) => exactBytes(cache.max_bytes) },
   { title: "Used", class: "number", cell: ({ cache }) => bytes(cache.used_bytes) },
   { title: "Fill", cell: ({ cache }) => meter(cache.used_bytes / cache.max_bytes) },
   { title: "Hit ratio", class: "number", cell: ({ cache }) => percent(hitRatio(cache)) },

@@ -19,6 +19,7 @@ pub(crate) mod ranges;
 mod refusal;
 mod request;
 mod server_access;
+mod voucher;
 pub(crate) mod watch;
 
 pub(crate) use action::Action;
@@ -28,3 +29,4 @@ pub(crate) use host::ProtocolHost;
 pub(crate) use identity::Method;
 pub(crate) use observer::{Listeners, Observer, OpenClient};
 pub(crate) use principal::Principal;
+pub(crate) use voucher::{Verified, Voucher};

@@ -11,6 +11,7 @@ pub(crate) mod dial;
 pub(crate) mod lane;
 pub(crate) mod protocols;
 pub(crate) mod rejection;
+pub(crate) mod relay;
 pub(crate) mod reports;
 pub(crate) mod seeds;
 pub(crate) mod task;

@@ -59,6 +59,14 @@ pub const AFTER_EPOCH_HEADER: &str = "kvorum-after-epoch";
 /// which member is behind an endpoint that the topology does not list, such as a load balancer.
 pub const NODE_NAME_HEADER: &str = "kvorum-node-name";
 
+/// The binary header that names the member which is to serve a call, on the client port.
+///
+/// Another node relays the call to that member, which checks the caller's rights itself. This works
+/// for the calls about a single node: those of `Maintenance` except `Trace`, `Admin.Hints`,
+/// `Security.Status` and `Security.WhoAmI`. A response from the member has the same header. Release
+/// 0.3.0 ignores the header, and serves the call itself.
+pub const MEMBER_HEADER: &str = "kvorum-member-bin";
+
 /// The header that carries a cluster id in hexadecimal, on the client port.
 ///
 /// In a request it is the id that the caller expects, or a prefix of it: a node of another cluster

@@ -1,6 +1,6 @@
 //! Errors advise only what the user can do.
 
-use crate::harness::{Cluster, free_port, wait_for};
+use crate::harness::{Cluster, wait_for};
 
 /// Waits until a command through `n1` prints `phrase` on standard error, and returns all of that.
 fn complaint(cluster: &Cluster, line: &str, phrase: &str) -> String {
@@ -15,17 +15,6 @@ fn complaint(cluster: &Cluster, line: &str, phrase: &str) -> String {
 fn advice_about_missing_members_can_be_followed() {
     let mut cluster = Cluster::start(2, &["--partitions", "16", "--replication", "2"]);
     cluster.run("n1", &["keyspace", "create", "bank", "--mode", "strong"]);
-    let node = cluster.node_mut("n2");
-    node.kill();
-    node.variables.push(("KVORUM_ADVERTISE", format!("127.0.0.1:{}", free_port())));
-    node.restart();
-    for line in ["security status", "verify"] {
-        complaint(&cluster, line, "run kvctl where");
-    }
-    wait_for("n1 reports the hints of n2", || {
-        (cluster.kvctl("n1", &["hints"]).stdout == b"no pending hints\n").then_some(())
-    });
-
     cluster.node_mut("n2").kill();
     complaint(&cluster, "export --timeout 500ms", "or use `-r one`");
     for line in ["-k bank export --timeout 500ms", "trace k"] {

@@ -25,7 +25,7 @@ fn every_command_prints_json_on_request() {
         keyspace list --names;keyspace show x;keyspace alter x --ttl 1m;keyspace drop x --yes;\
         cluster show;layout show --watch;layout plan replicate 2;layout rate auto;\
         layout replicate 1;node set n1 --weight 2;status;health;version;ring;ring k;trace k;why k;\
-        top;hotkeys;bigkeys;clients;disk;\
+        node list;token list;events;top;hotkeys;bigkeys;clients;disk;\
         hints;repair;repair --rate auto;verify;compact;completions bash";
     for command in commands.split(';') {
         let words = command.split(' ').map(|word| if word == "FILE" { &file } else { word });

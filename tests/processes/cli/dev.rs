@@ -53,6 +53,7 @@ fn suggested_commands_work_from_the_starting_directory() {
     let shell = |line: &str| {
         let mut shell = Command::new("sh");
         shell.args(["-c", line]);
+        xtask::process::hide_contexts(&mut shell);
         in_place(shell)
     };
     let mut dev = binary("kvnode");

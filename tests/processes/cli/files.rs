@@ -507,6 +507,7 @@ fn only_the_owner_can_read_exports_and_redirected_tokens() {
                   $0 user create root --admin > 5 && $0 token create root -o json > 6";
     let mut shell = Command::new("sh");
     shell.args(["-c", script]).arg(binary("kvctl").get_program()).current_dir(directory.path());
+    xtask::process::hide_contexts(&mut shell);
     shell.env("KVORUM_ENDPOINT", &cluster.node("n1").client);
     assert_success(&finish(shell), script);
     for name in ["1", "2", "3", "4", "5", "6"] {

@@ -97,7 +97,7 @@ fn joining_and_decommissioning_rebalance_the_data() {
 
     cluster.run("n1", &["layout", "rate", "8MiB"]);
     let leave = cluster.run("n1", &["layout", "plan", "leave", "n2"]);
-    assert!(leave.contains("rebalancing takes about ") && leave.contains("8.4 MB/s"), "{leave}");
+    assert!(leave.contains("rebalancing takes about ") && leave.contains("8MiB/s"), "{leave}");
     for (replication, warning) in [
         ("1", "losing a disk loses data"),
         ("dc1=3,rome=1", "data centre rome is configured to have replicas"),

@@ -49,6 +49,7 @@ fn run_shown_command(browser: &mut Chromium) -> Vec<u8> {
     let mut shell = Command::new("bash");
     let program = r#"kvctl() { "$PROGRAM" "$@"; }"#;
     shell.args(["-c", &format!("{program}; {line}")]).env("PROGRAM", binaries().join("kvctl"));
+    xtask::process::hide_contexts(&mut shell);
     let output = finish(shell);
     assert_success(&output, line);
     output.stdout

@@ -57,6 +57,7 @@ fn a_node_with_only_seeds_needs_a_route_and_then_serves_loopback_too() {
             let mut command = Command::new("nsenter");
             command.args(["--user", "--net", "--preserve-credentials", "--target"]);
             command.arg(node.id().to_string()).arg(binaries().join("kvctl"));
+            xtask::process::hide_contexts(&mut command);
             command.args(["-e", endpoint, "put", "greeting", "hello"]);
             finish(command).status.success().then_some(())
         });

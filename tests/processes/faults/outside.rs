@@ -41,6 +41,7 @@ impl StuckLookups {
         let mut shell = Command::new("unshare");
         shell.args(flags).args(["--map-root-user", "--mount", "sh", "-ec", script, "sh"]);
         shell.arg(&self.hosts).arg(command.get_program()).args(command.get_args());
+        xtask::process::hide_contexts(&mut shell);
         shell.stdin(Stdio::null());
         shell
     }

@@ -71,7 +71,7 @@ fn users_and_tokens_are_created_changed_and_removed() {
     let revoked = run("user revoke shop --read a-*,b --manage c");
     assert_eq!(revoked, "rights of shop: write default, monitor\n");
     let limited = run("user limit shop --requests 500 --bytes 2MB");
-    assert_eq!(limited, "limits of shop: 500 requests/s, 2.0 MB/s\n");
+    assert_eq!(limited, "limits of shop: 500 requests/s, 2MB/s\n");
     let limits = json!({ "requests_per_second": null, "bytes_per_second": 2_000_000 });
     assert_eq!(json("user limit shop --requests none")["user"]["limits"], limits);
 

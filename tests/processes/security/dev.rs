@@ -31,6 +31,7 @@ fn as_admin(export: &str, endpoint: &str, arguments: &str) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("{export}; \"$0\" -e {endpoint} {arguments}")]);
     shell.arg(binaries().join("kvctl"));
+    xtask::process::hide_contexts(&mut shell);
     let output = finish(shell);
     assert_success(&output, arguments);
     String::from_utf8(output.stdout).unwrap()

@@ -61,6 +61,7 @@ impl Machine {
         let mut command = Command::new("nsenter");
         command.args(["--user", "--net", "--preserve-credentials", "--target"]);
         command.arg(self.0.id().to_string());
+        xtask::process::hide_contexts(&mut command);
         command
     }
 

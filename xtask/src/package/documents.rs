@@ -7,17 +7,17 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::tree::Tree;
-use super::{PROGRAMS, text};
-use crate::cargo;
+use super::{PROGRAMS, manual, text};
+use crate::{cargo, process};
 
 const DOC: &str = "usr/share/doc/kvorum";
 
 /// Requires the programs in `tree`.
 pub(super) fn add(tree: &Tree, root: &Path, version: &str, maintainer: &str) -> Result<()> {
     for name in PROGRAMS {
-        // The help shows the values of variables, which do not belong in a package.
-        let help = text(Command::new(tree.path("usr/bin").join(name)).env_clear().arg("--help"))?;
-        tree.write_compressed(&format!("usr/share/man/man1/{name}.1"), manual_page(name, &help))?;
+        let topics = process::help::topics(&tree.path("usr/bin").join(name))?;
+        let page = manual::page(name, version, &topics);
+        tree.write_compressed(&format!("usr/share/man/man1/{name}.1"), page)?;
     }
 
     let mit = fs::read_to_string(root.join("LICENSE-MIT"))?;
@@ -39,17 +39,4 @@ pub(super) fn add(tree: &Tree, root: &Path, version: &str, maintainer: &str) -> 
     );
     tree.write_compressed(&format!("{DOC}/changelog.Debian"), entry)?;
     tree.write_compressed(&format!("{DOC}/changelog"), fs::read(root.join("CHANGELOG.md"))?)
-}
-
-/// A page that shows `help`, whose first line is the program's summary.
-fn manual_page(name: &str, help: &str) -> String {
-    let help = help.replace('\\', "\\e").replace('-', "\\-");
-    let (summary, rest) = help.split_once('\n').unwrap_or((&help, ""));
-    // `\&` keeps a leading dot or apostrophe from starting a request.
-    let lines: String = rest.trim().lines().flat_map(|line| ["\\&", line, "\n"]).collect();
-    format!(
-        ".TH {} 1\n.SH NAME\n{name} \\- {summary}\n.SH DESCRIPTION\n.nf\n{lines}.fi\n\
-         .SH SEE ALSO\n.B {name} help\n.I COMMAND\n",
-        name.to_uppercase()
-    )
 }

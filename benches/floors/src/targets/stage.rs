@@ -157,7 +157,7 @@ impl Setup<'_> {
             let ports = cluster.dev.addresses("redis");
             let mut port = *ports.first().context("the nodes have no Redis port")?;
             if store == Store::RedisPort {
-                let mut create = Command::new(kvctl);
+                let mut create = process::command(kvctl);
                 create.args(["keyspace", "create", "db0", "--mode", "strong"]);
                 // A build without placements has only `key`.
                 if help_mentions(Command::new(kvctl).args(["keyspace", "create"]), "--placement") {

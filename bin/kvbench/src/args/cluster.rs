@@ -25,6 +25,9 @@ pub(crate) struct Cluster {
     /// Keyspace to use
     #[arg(short, long, value_name = "NAME", default_value = "default")]
     pub(crate) keyspace: String,
+    /// Whether the keyspace comes from a context, and so was not chosen for the records.
+    #[arg(skip)]
+    pub(crate) has_keyspace_of_context: bool,
     /// Timeout for each operation, including retries
     #[arg(
         long,
@@ -124,7 +127,8 @@ impl Target {
     /// Whether to look for an application's data before writing. A user who names a keyspace has
     /// chosen it for the records; the other stores have no such choice.
     pub(crate) fn needs_check(&self) -> bool {
-        !self.force && (self.kind != Kind::Kvorum || self.cluster.keyspace == "default")
+        let is_unnamed = self.cluster.keyspace == "default" || self.cluster.has_keyspace_of_context;
+        !self.force && (self.kind != Kind::Kvorum || is_unnamed)
     }
 
     pub(crate) fn to_dataset(&self) -> Dataset {

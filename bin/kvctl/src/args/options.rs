@@ -9,8 +9,6 @@ use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
 use kvorum_dump::{Encoding, Format, Separator};
 
-use crate::data::token;
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
     /// Key to write
@@ -24,8 +22,8 @@ pub(crate) struct PutArgs {
     /// Never expire, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
-    /// Causal context from an earlier `get`; the write replaces the versions that read returned
-    #[arg(long, value_name = "CONTEXT", value_parser = token::parse)]
+    /// The causal context among the values of `--context`.
+    #[arg(skip)]
     pub(crate) context: Option<Bytes>,
     /// Write consistency level: one, two, three, quorum, all, local_quorum, each_quorum or a number
     /// of replicas
@@ -84,13 +82,13 @@ pub(crate) struct DelArgs {
     #[arg(value_name = "KEY", required_unless_present = "prefix")]
     pub(crate) keys: Vec<OsString>,
     /// Delete all keys with this prefix; asks for confirmation
-    #[arg(long, value_name = "PREFIX", conflicts_with_all = ["keys", "context"])]
+    #[arg(long, value_name = "PREFIX", conflicts_with = "keys")]
     pub(crate) prefix: Option<OsString>,
     /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Causal context from an earlier `get`; deletes the versions that read returned
-    #[arg(long, value_name = "CONTEXT", value_parser = token::parse)]
+    /// The causal context among the values of `--context`.
+    #[arg(skip)]
     pub(crate) context: Option<Bytes>,
     /// Write consistency level
     #[arg(short, long = "write-level", value_name = "LEVEL")]

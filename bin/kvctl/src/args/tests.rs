@@ -10,7 +10,7 @@ fn parse(line: &str) -> Result<Args, clap::Error> {
 
 #[test]
 fn the_definition_is_consistent() {
-    Args::command().debug_assert();
+    definition().debug_assert();
 }
 
 #[test]
@@ -71,6 +71,10 @@ fn invalid_command_lines_are_rejected() {
         "kvctl get",
         "kvctl del",
         "kvctl del a --prefix b",
+        "kvctl del --prefix b --context AQAA",
+        "kvctl get a --context AQAA",
+        "kvctl put a b --context AQAA --context AQAB",
+        "kvctl --context dev get a --context prod",
         "kvctl get a --raw --show-context",
         "kvctl cas a --set 1",
         "kvctl cas a --absent",
@@ -203,5 +207,20 @@ fn levels_are_read_in_any_letter_case() {
             panic!("{typed}")
         };
         assert_eq!((get.read, get.keys.len()), (Some(level), 2));
+    }
+}
+
+#[test]
+fn a_write_tells_a_causal_context_from_the_name_of_a_context() {
+    for (line, is_causal) in [
+        ("kvctl put k v --context prod", false),
+        ("kvctl --context prod put k v --context AQAA", true),
+        ("kvctl put k v --context AQAA --context prod", true),
+    ] {
+        let Args { global, command: Command::Put(put) } = parse(line).unwrap() else {
+            panic!("{line}")
+        };
+        assert_eq!(global.context.name(), Some("prod"), "{line}");
+        assert_eq!(put.context.as_deref(), is_causal.then_some(&[1, 0, 0][..]), "{line}");
     }
 }

@@ -26,9 +26,11 @@ pub(super) async fn run(args: PruneArgs, json: bool) -> Result<(), Failure> {
     let short = args.keep_within.filter(|within| *within < SHORT_RETENTION);
     let short = short.map(|within| short_retention(within, cutoff_ms(within)));
     warn(short.as_slice());
-    if short.is_some() && !args.dry_run {
-        let question = "remove all older backups that no other rule keeps?".into();
-        unless_stopped(&mut stop, UNCHANGED, ask::require(args.yes, question, UNCHANGED)).await?;
+    if short.is_some() && !args.dry_run && !args.yes {
+        let question = "remove all older backups that no other rule keeps?";
+        ask::require_terminal(&format!("{UNCHANGED} ({question})"))?;
+        let asking = ask::confirm_in(&args.location.location, question, UNCHANGED);
+        unless_stopped(&mut stop, UNCHANGED, asking).await?;
     }
 
     let cutoff = args.keep_within.map(cutoff_ms);

@@ -121,8 +121,6 @@ async fn note_earlier_backups(repository: &Repository, backup: &BackupInfo) {
 
 /// Shows the plan on standard error, and asks whether to carry it out.
 async fn confirm(target: &Target, report: &Report) -> Result<(), Failure> {
-    let outline = target.client.outline().await;
-    let cluster = outline.map_err(|error| Failure::of("read the cluster's id", &error))?.cluster;
     eprint!("{}", report.details());
-    ask::confirm(report.question(&cluster), UNCHANGED).await
+    ask::confirm(target, report.question(), UNCHANGED).await
 }

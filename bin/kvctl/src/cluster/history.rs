@@ -226,8 +226,8 @@ async fn drop_copies(
     }
     let selected = selected?;
     let keys = number_of_keys(selected.iter().map(|copy| copy.keys).sum());
-    let question = format!("Permanently delete {keys}? This may be their only copy.");
-    ask::require(yes, question, "nothing was dropped").await?;
+    let question = format!("permanently delete {keys}, of which this may be the only copy?");
+    ask::require(target, yes, question, "nothing was dropped").await?;
     let mut dropped = Vec::new();
     for id in selected.iter().filter_map(|copy| copy.id) {
         require_taken("drop the copy", admin.drop_copy(id).await)?;

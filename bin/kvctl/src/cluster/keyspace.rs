@@ -84,7 +84,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::Drop(drop) => {
             let question =
                 format!("drop keyspace {} and all its data?", quoted(drop.name.as_bytes()));
-            ask::require(drop.yes, question, "nothing was dropped").await?;
+            ask::require(target, drop.yes, question, "nothing was dropped").await?;
             let dropped = target.client.drop_keyspace(&drop.name).await;
             dropped.map_err(|error| failure("drop", &drop.name, &error))?;
             if target.wants_json() {
@@ -98,7 +98,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
 
 async fn truncate(target: &Target, name: &str, is_confirmed: bool) -> Result<(), Failure> {
     let question = format!("remove all keys of keyspace {}?", quoted(name.as_bytes()));
-    ask::require(is_confirmed, question, "nothing was truncated").await?;
+    ask::require(target, is_confirmed, question, "nothing was truncated").await?;
     let action = format!("truncate keyspace {}", quoted(name.as_bytes()));
     let done = target.client.truncate_keyspaces([name]).await;
     let unconfirmed = done.map_err(|error| Failure::of(&action, &error))?.unconfirmed;

@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Command, Subcommand};
 use kvorum_cli::{Failure, ProgressLine};
 use kvorum_client::{Error, Layout, LayoutReport, NodeChange, NodeChangeOptions};
-use kvorum_inspect::internal::cluster::layout::{progress, text, wait_failure};
+use kvorum_inspect::internal::cluster::layout::{progress, rate_text, text, wait_failure};
 
 use crate::KVCTL;
 use crate::args::parse_rate;
@@ -179,9 +179,10 @@ async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
     let changed = target.client.set_transfer_rate(rate).await;
     changed.map_err(|error| Failure::of("set the transfer rate", &error))?;
     if target.wants_json() {
-        print_json(&serde_json::json!({ "bytes_per_second": rate }))?;
+        print_json(&serde_json::json!({ "bytes_per_second": rate }))
+    } else {
+        print(rate_text(rate))
     }
-    Ok(())
 }
 
 /// Applies a layout change, and optionally waits for rebalancing to finish.

@@ -92,7 +92,8 @@ async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Fai
         }
     }
     let question = "give up the missing data of these partitions?".to_owned();
-    ask::require(is_confirmed, question, "the partitions still wait for their data").await?;
+    ask::require(target, is_confirmed, question, "the partitions still wait for their data")
+        .await?;
     target.client.accept_data_loss().await.map_err(failure)?;
     if target.wants_json() {
         return print_json(&serde_json::json!({ "accepted": true }));

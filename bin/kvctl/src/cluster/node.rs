@@ -1,16 +1,27 @@
-//! `kvctl node`: adding, decommissioning, removing, replacing, reconfiguring and stopping nodes.
+//! `kvctl node`: listing nodes, changing their place in the layout, and stopping them.
 
 use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::{NodeChange, NodeChangeOptions};
 
 use crate::cluster::layout;
-use crate::inspect::health;
+use crate::inspect::{health, members};
 use crate::output::quoted;
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
+    /// List the nodes, with their states, addresses and ids
+    #[command(after_help = "Examples:
+  kvctl node list
+  kvctl node list -o json | jq -r '.nodes[] | select(.state != \"up\") | .name'
+
+For the states, see kvctl status --help.")]
+    List {
+        /// Print only the names, one per line
+        #[arg(long)]
+        names: bool,
+    },
     #[command(flatten)]
     Change(ChangeCommand),
     /// Check whether every keyspace keeps its quorums without these nodes
@@ -190,6 +201,7 @@ impl From<ChangeCommand> for NodeChange {
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
     let command = match command {
         NodeCommand::Change(command) => command,
+        NodeCommand::List { names } => return members::list(target, names).await,
         NodeCommand::OkToStop { names } => return health::ok_to_stop(target, &names, waits).await,
     };
     let action = command.action();

@@ -1,9 +1,9 @@
-//! `kvctl status`, `hints`, `verify` and `version`.
+//! `kvctl status`, `node list`, `hints`, `verify` and `version`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvorum_cli::{Failure, ProgressLine};
+use kvorum_cli::{Failure, ProgressLine, one_line};
 use kvorum_client::{CacheStats, Client, Hints, Status, Unanswered};
 use kvorum_inspect::internal::cluster::version::{self, NodeVersion, Versions};
 use kvorum_inspect::internal::cluster::{hints, verify};
@@ -32,6 +32,18 @@ pub(crate) async fn status(target: &Target, wide: bool) -> Result<(), Failure> {
     } else {
         let caches = caches.unwrap_or_default();
         print(status::screen(&status, impact.as_deref(), caches, width, supports_colour()))
+    }
+}
+
+pub(crate) async fn list(target: &Target, only_names: bool) -> Result<(), Failure> {
+    let report = target.client.admin().status().await;
+    let status = report.map_err(|error| Failure::of("list the nodes", &error))?.status;
+    let names = status.members.iter().map(|member| &member.name);
+    match (target.wants_json(), only_names) {
+        (true, true) => print_json(&names.collect::<Vec<_>>()),
+        (true, false) => print_json(&serde_json::json!({ "nodes": status.members })),
+        (false, true) => print(names.map(|name| one_line(name) + "\n").collect::<String>()),
+        (false, false) => print(status::node_table(&status, supports_colour())),
     }
 }
 

@@ -4,6 +4,8 @@ use std::io::{IsTerminal, Write as _};
 
 use kvorum_cli::{Exit, Failure, one_line};
 
+use crate::target::Target;
+
 /// Fails unless standard input is a terminal. Piped input is no answer: it may be meant for
 /// something else, as in a `while read` loop. `unchanged` says what has not happened.
 pub(crate) fn require_terminal(unchanged: &str) -> Result<(), Failure> {
@@ -16,17 +18,40 @@ pub(crate) fn require_terminal(unchanged: &str) -> Result<(), Failure> {
 }
 
 /// Fails with `unchanged` unless the user has passed `--yes`, or confirms on a terminal.
-pub(crate) async fn require(yes: bool, question: String, unchanged: &str) -> Result<(), Failure> {
+pub(crate) async fn require(
+    target: &Target,
+    yes: bool,
+    question: String,
+    unchanged: &str,
+) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
     require_terminal(&format!("{unchanged} ({question})"))?;
-    confirm(question, unchanged).await
+    confirm(target, question, unchanged).await
 }
 
-/// Fails with `unchanged` unless the user confirms. Call [`require_terminal`] first.
-pub(crate) async fn confirm(question: String, unchanged: &str) -> Result<(), Failure> {
-    if confirmed(question).await? { Ok(()) } else { Err(Failure::new(Exit::Refused, unchanged)) }
+/// Names the cluster, and fails with `unchanged` unless the user confirms. Call
+/// [`require_terminal`] first.
+pub(crate) async fn confirm(
+    target: &Target,
+    question: String,
+    unchanged: &str,
+) -> Result<(), Failure> {
+    confirm_in(&target.cluster_phrase().await?, &question, unchanged).await
+}
+
+/// Like [`confirm`], for a change to `place`.
+pub(crate) async fn confirm_in(
+    place: &str,
+    question: &str,
+    unchanged: &str,
+) -> Result<(), Failure> {
+    if confirmed(format!("in {place}: {question}")).await? {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Refused, unchanged))
+    }
 }
 
 /// Asks a yes/no question. Any answer other than yes counts as no.

@@ -124,12 +124,20 @@ token, create a new one, move the clients to it, and revoke the old one.")]
         #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
         ttl: Option<Duration>,
     },
+    /// List the ids and lifetimes of tokens, without their secrets
+    #[command(after_help = "Examples:
+  kvctl token list
+  kvctl token list shop -o json | jq -r '.tokens[] | select(.expired) | .id'")]
+    List {
+        /// Name of a user [default: all users]
+        user: Option<String>,
+    },
     /// Revoke a token, and end the connections that use it
     #[command(after_help = "Examples:
   kvctl token revoke 3f9a0c1d5e7b2468
 
-`kvctl user show NAME` lists the ids. An id is also the part of a token between
-its underscores.")]
+`kvctl token list` shows the ids. An id is also the part of a token between its
+underscores.")]
     Revoke {
         /// Id of the token, or the token itself
         id: String,

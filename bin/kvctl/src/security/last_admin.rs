@@ -19,7 +19,7 @@ pub(super) async fn warn(target: &Target, loss: Loss<'_>) -> bool {
 /// Like [`warn`], and then asks for confirmation.
 pub(super) async fn confirm(target: &Target, loss: Loss<'_>, yes: bool) -> Result<(), Failure> {
     if warn(target, loss).await {
-        ask::require(yes, "revoke it anyway?".into(), "nothing was revoked").await?;
+        ask::require(target, yes, "revoke it anyway?".into(), "nothing was revoked").await?;
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ pub(crate) async fn run(target: &Target, command: SecurityCommand) -> Result<(),
                     "TLS is now optional for clients, and anonymous clients have all rights",
                 )
             };
-            ask::require(yes, question.into(), "nothing was changed").await?;
+            ask::require(target, yes, question.into(), "nothing was changed").await?;
             let change = client.relax_security(tls_only).await;
             print_change(target, &change.map_err(|it| Failure::of("relax security", &it))?, summary)
         }

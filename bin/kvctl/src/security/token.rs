@@ -5,7 +5,9 @@ use std::io::IsTerminal as _;
 use kvorum_cli::Failure;
 use kvorum_client::IssuedToken;
 use kvorum_inspect::internal::security::last_admin::Loss;
-use kvorum_inspect::internal::security::user::{issued_as_json, issued_note};
+use kvorum_inspect::internal::security::user::{
+    issued_as_json, issued_note, token_table, tokens_as_json,
+};
 use kvorum_inspect::internal::wording::amended;
 
 use super::args::TokenCommand;
@@ -23,6 +25,18 @@ pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Fa
             let action = format!("create a token for {}", quoted(user.as_bytes()));
             let issued = target.client.create_token(&user, ttl).await;
             print_issued(target, &issued.map_err(|error| Failure::of(&action, &error))?)
+        }
+        TokenCommand::List { user } => {
+            let users = match user {
+                Some(name) => target.client.user(&name).await.map(|user| vec![user]),
+                None => target.client.users().await,
+            };
+            let users = users.map_err(|error| Failure::of("list the tokens", &error))?;
+            if target.wants_json() {
+                print_json(&tokens_as_json(&users))
+            } else {
+                print(token_table(&users))
+            }
         }
         TokenCommand::Revoke { id, yes } => {
             // Of a whole token, only the id is sent and shown.

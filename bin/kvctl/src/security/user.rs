@@ -51,7 +51,7 @@ pub(crate) async fn run(target: &Target, command: UserCommand) -> Result<(), Fai
         UserCommand::Drop { name, yes } => {
             last_admin::warn(target, Loss::Admin(&name)).await;
             let question = format!("drop user {} and its tokens?", quoted(name.as_bytes()));
-            ask::require(yes, question, "nothing was dropped").await?;
+            ask::require(target, yes, question, "nothing was dropped").await?;
             let change = client.drop_user(&name).await.map_err(|it| failure("drop", &name, &it))?;
             print_change(target, &change, &format!("dropped {name}"))
         }

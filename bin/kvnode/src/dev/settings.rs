@@ -59,9 +59,15 @@ pub(super) fn write(plan: Plan, directory: &Directory) -> Result<Vec<Node>> {
     Ok(nodes)
 }
 
-/// The settings file of an added node.
-pub(super) fn settings_for_added_node(directory: &Directory, node: &Node) -> Result<String> {
-    Ok(file(Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?, node))
+/// The settings file of an added node: those of the first node, unless `flags` has others.
+pub(super) fn settings_for_added_node(
+    directory: &Directory,
+    node: &Node,
+    flags: &Settings,
+) -> Result<String> {
+    let given = common(flags, directory.secrets().is_some(), |_| None)?;
+    let first = Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?;
+    Ok(file(given.over(first), node))
 }
 
 /// Whether the nodes, whose settings have been written, serve the console.
@@ -188,6 +194,21 @@ mod tests {
         );
         drop(running);
         assert!(check_stopped(dir).is_ok());
+    }
+
+    #[test]
+    fn an_added_node_has_the_first_ones_settings_and_its_own_flags() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path().to_str().unwrap();
+        plan(&dev_args(&["--dir", dir, "--engine", "memory", "--base-port", "8400"])).unwrap();
+        let directory = Directory::new(temporary.path());
+        let node = directory.next_node().unwrap();
+        let added = |flags| settings_for_added_node(&directory, &node, &dev_args(flags).flags.0);
+        let file = added(&["--add", "--join", "manual"]).unwrap();
+        for line in ["name = \"n4\"", "engine = \"memory\"", "join = \"manual\""] {
+            assert!(file.contains(line), "{file}");
+        }
+        assert!(added(&["--add", "--name", "other"]).is_err());
     }
 
     #[test]

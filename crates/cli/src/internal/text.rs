@@ -1,5 +1,7 @@
 //! Keys, sizes, ages and paragraphs, as messages and tables show them.
 
+use std::time::Duration;
+
 use bytesize::ByteSize;
 use textwrap::{Options, WordSplitter};
 
@@ -18,6 +20,38 @@ pub fn quoted(key: &[u8]) -> String {
 /// Formats a size: `13.6 MB`.
 pub fn size(bytes: u64) -> String {
     ByteSize(bytes).display().si().to_string()
+}
+
+/// Formats a size that a user has set, without rounding: `20MiB`, `500MB`. The unit is the largest
+/// that divides it, which is usually the one that was given.
+pub fn exact_size(bytes: u64) -> String {
+    const UNITS: [(&str, u64); 8] = [
+        ("TiB", bytesize::TIB),
+        ("TB", bytesize::TB),
+        ("GiB", bytesize::GIB),
+        ("GB", bytesize::GB),
+        ("MiB", bytesize::MIB),
+        ("MB", bytesize::MB),
+        ("KiB", bytesize::KIB),
+        ("kB", bytesize::KB),
+    ];
+    match UNITS.iter().find(|(_, unit)| bytes > 0 && bytes.is_multiple_of(*unit)) {
+        Some((name, unit)) => format!("{}{name}", bytes / unit),
+        None => format!("{bytes}B"),
+    }
+}
+
+/// Formats a duration that a user has set, without rounding: `1h 30m`, `3650d`. Months and years
+/// are avoided, because they are no whole number of days.
+pub fn exact_duration(duration: Duration) -> String {
+    const DAY: Duration = Duration::from_hours(24);
+    let days = duration.as_secs() / DAY.as_secs();
+    let rest = duration - Duration::from_secs(days * DAY.as_secs());
+    match (days, rest.is_zero()) {
+        (0, _) => humantime::format_duration(rest).to_string(),
+        (_, true) => format!("{days}d"),
+        (_, false) => format!("{days}d {}", humantime::format_duration(rest)),
+    }
 }
 
 /// Formats a duration: `3 ms`, `2.1 s`, `5 min`.
@@ -74,6 +108,16 @@ mod tests {
         ];
         for (bytes, text) in cases {
             assert_eq!(size(bytes), text);
+        }
+    }
+
+    #[test]
+    fn settings_are_shown_as_they_were_given() {
+        for given in ["20MiB", "500MB", "1GB", "1000MiB", "64KiB", "100kB", "1234B", "0B"] {
+            assert_eq!(exact_size(given.parse::<ByteSize>().unwrap().as_u64()), given);
+        }
+        for given in ["3650d", "1h 30m", "2d 12h", "500ms", "0s"] {
+            assert_eq!(exact_duration(humantime::parse_duration(given).unwrap()), given);
         }
     }
 

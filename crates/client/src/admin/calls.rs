@@ -9,12 +9,11 @@ use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::cluster_client::ClusterClient;
 use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use kvorum_wire::v1::{
-    CheckStopRequest, CheckStopResponse, HintsRequest, HintsResponse, ListKeyspacesRequest,
-    ListKeyspacesResponse, RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest,
-    RingResponse, ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
-    ShowLayoutRequest, ShowLayoutResponse, StatusRequest, StatusResponse, TopologyRequest,
-    TopologyResponse, TraceRequest, WatchStatusRequest, WatchStatusResponse, WhyRequest,
-    WhyResponse,
+    CheckStopRequest, CheckStopResponse, ListKeyspacesRequest, ListKeyspacesResponse,
+    RecoverClusterRequest, RingRequest, RingResponse, ShowClusterRequest, ShowClusterResponse,
+    ShowHealthRequest, ShowHealthResponse, ShowLayoutRequest, ShowLayoutResponse, StatusRequest,
+    StatusResponse, TopologyRequest, TopologyResponse, TraceRequest, WatchStatusRequest,
+    WatchStatusResponse, WhyRequest, WhyResponse,
 };
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
@@ -218,27 +217,6 @@ pub(crate) async fn recover(
     convert_result(node, deadline.saturating_duration_since(now), answer)
 }
 
-/// Fetches the hint queues of one node.
-pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsResponse, Error> {
-    let now = Instant::now();
-    let mut client = connect(node, deadline).await?;
-    let answer = timeout_at(deadline, client.hints(HintsRequest {})).await;
-    convert_result(node, deadline.saturating_duration_since(now), answer)
-}
-
-/// Sends a repair request to one node, and returns its anti-entropy state.
-pub(crate) async fn repair(
-    node: &Node,
-    request: RepairRequest,
-    deadline: Instant,
-) -> Result<RepairResponse, Error> {
-    let now = Instant::now();
-    let channel = channel(node, deadline).await?;
-    let mut client = MaintenanceClient::new(channel);
-    let answer = timeout_at(deadline, client.repair(request)).await;
-    convert_result(node, deadline.saturating_duration_since(now), answer)
-}
-
 async fn ask<T>(
     routes: &Routes,
     timeout: Duration,
@@ -327,7 +305,7 @@ pub(crate) async fn connect(node: &Node, by: Instant) -> Result<AdminClient<Chan
     channel(node, by).await.map(admin)
 }
 
-fn admin(channel: Channel) -> AdminClient<Channel> {
+pub(crate) fn admin(channel: Channel) -> AdminClient<Channel> {
     AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 

@@ -16,7 +16,7 @@ use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
-use crate::transport::socket::TlsFailure;
+use crate::transport::socket::{RedisPort, TlsFailure};
 
 /// Extra time to wait for a response beyond the request's own timeout.
 const GRACE: Duration = Duration::from_millis(250);
@@ -50,7 +50,11 @@ pub(crate) async fn change<C, T>(
         let left = deadline.saturating_duration_since(Instant::now());
         match timeout_at(deadline + GRACE, call(client, timeout_ms(left))).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            Ok(Err(status)) if is_wrong_cluster(&status) || TlsFailure::caused(&status) => {
+            Ok(Err(status))
+                if is_wrong_cluster(&status)
+                    || TlsFailure::caused(&status)
+                    || RedisPort::caused(&status) =>
+            {
                 failures.add(calls::refused(node.address(), status));
             }
             Ok(Err(status)) => match refused(&node, &status) {

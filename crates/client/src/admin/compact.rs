@@ -1,7 +1,6 @@
 //! Manual compaction: members reclaim the space of deleted, overwritten and expired data.
 
 use core::time::Duration;
-use std::sync::Arc;
 
 use kvorum_wire::v1;
 use kvorum_wire::v1::maintenance_client::MaintenanceClient;
@@ -9,10 +8,9 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::admin::calls;
+use crate::admin::members::route::MemberRoute;
 #[cfg(feature = "serde")]
 use crate::json::field;
-use crate::routing::node::Node;
-use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
 
 /// Nodes report every second. One that reports nothing for this long, or for the client's timeout
@@ -62,17 +60,18 @@ impl Client {
             return Err(Error::NotFound { endpoint: answered_by, message });
         }
         members.retain(|member| names.is_empty() || names.contains(&member.name));
-        let ask = |_, node: Arc<Node>, name: String| async move { ask(&node, name, silence).await };
+        let ask = |_, member| ask(member, silence);
         let (nodes, unanswered) = self.ask_each(members, ask).await?;
         Ok(Compaction { nodes, unanswered })
     }
 }
 
-/// Compacts the member named `name`.
-async fn ask(node: &Node, name: String, silence: Duration) -> Result<CompactedNode, Error> {
-    let channel = calls::channel(node, Instant::now() + OPEN_TIMEOUT).await?;
+/// Compacts one member.
+async fn ask(member: MemberRoute, silence: Duration) -> Result<CompactedNode, Error> {
+    let (node, channel) = member.connect(Instant::now() + silence).await?;
+    let name = member.name;
     let mut client = MaintenanceClient::new(channel);
-    let no_response = || calls::no_response(node, silence);
+    let no_response = || calls::no_response(&node, silence);
     let refused = |status: Status| calls::refused(node.address(), status);
     let started = timeout(silence, client.compact(v1::CompactRequest {})).await;
     let mut stream = started.map_err(|_| no_response())?.map_err(refused)?.into_inner();
@@ -80,7 +79,7 @@ async fn ask(node: &Node, name: String, silence: Duration) -> Result<CompactedNo
         let response = timeout(silence, stream.message()).await.map_err(|_| no_response())?;
         let ended = || refused(Status::unavailable("the stream ended before the compaction did"));
         let response = response.map_err(refused)?.ok_or_else(ended)?;
-        calls::expect_name(node, &name, &response.name)?;
+        calls::expect_name(&node, &name, &response.name)?;
         if let v1::CompactResponse { done: true, bytes_before, bytes_after, .. } = response {
             return Ok(CompactedNode { name, bytes_before, bytes_after });
         }

@@ -1,15 +1,14 @@
 //! The state of hinted handoff. Only a member knows its own hints, so every member is queried.
 
 use core::time::Duration;
-use std::sync::Arc;
 
 use kvorum_wire::v1;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::admin::calls;
+use crate::admin::members::route::MemberRoute;
 #[cfg(feature = "serde")]
 use crate::json::field;
-use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
 
 /// The undelivered hints of all members.
@@ -53,27 +52,29 @@ pub struct HintQueue {
 
 impl Client {
     /// Returns the hints of all members. Gets the member list from one endpoint, then queries every
-    /// member that has not left, concurrently, at its client address. One timeout covers all of
-    /// this.
+    /// member that has not left, concurrently. One timeout covers all of this.
     ///
     /// # Errors
     /// As [`Admin::status`](crate::Admin::status), if the member list cannot be fetched. An
     /// unresponsive member is not an error, and is listed in [`Hints::unanswered`].
     pub async fn hints(&self) -> Result<Hints, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
-        let ask = |_, node: Arc<Node>, name| async move { ask(&node, name, deadline).await };
+        let ask = |_, member| ask(member, deadline);
         let (queues, unanswered) = self.ask_each(self.present().await?, ask).await?;
         let (answered, queues) = (queues.len(), queues.into_iter().flatten().collect());
         Ok(Hints { queues, answered, unanswered })
     }
 }
 
-/// Fetches the hint queues of the member `name`.
-async fn ask(node: &Node, name: String, deadline: Instant) -> Result<Vec<HintQueue>, Error> {
-    let v1::HintsResponse { holder, queues } = calls::hints(node, deadline).await?;
-    calls::expect_name(node, &name, &holder)?;
+/// Fetches the hint queues of one member.
+async fn ask(member: MemberRoute, deadline: Instant) -> Result<Vec<HintQueue>, Error> {
+    let (node, channel) = member.connect(deadline).await?;
+    let wait = deadline.saturating_duration_since(Instant::now());
+    let response = timeout_at(deadline, calls::admin(channel).hints(v1::HintsRequest {})).await;
+    let v1::HintsResponse { holder, queues } = calls::convert_result(&node, wait, response)?;
+    calls::expect_name(&node, &member.name, &holder)?;
     let queue = |queue: v1::HintQueue| HintQueue {
-        holder: name.clone(),
+        holder: holder.clone(),
         target: queue.target,
         count: queue.count,
         bytes: queue.bytes,

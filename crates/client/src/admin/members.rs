@@ -1,13 +1,12 @@
 //! Queries every member for state that only the member itself has.
 
+pub(crate) mod route;
 pub(crate) mod state;
-
-use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use crate::routing::node::Node;
-use crate::{Attempt, Cause, Client, Error, Member};
+use self::route::MemberRoute;
+use crate::{Client, Error, Member};
 
 /// A member that did not respond.
 #[derive(Debug, Clone)]
@@ -36,24 +35,13 @@ impl Client {
         Ok(members)
     }
 
-    /// Returns the node at a member's client address. A node that has not heard from the member
-    /// since starting reports `?` or nothing instead.
-    pub(crate) fn member_node(&self, name: &str, address: &str) -> Result<Arc<Node>, Error> {
-        if !matches!(address, "" | "?") {
-            return self.core().routes.node(address);
-        }
-        let cause: Cause = Arc::new(std::io::Error::other("its address is unknown until it is up"));
-        let attempt = Attempt { endpoint: name.to_owned(), cause: cause.clone() };
-        Err(Error::Connect { attempts: vec![attempt], source: cause })
-    }
-
-    /// Queries the members concurrently, each at its client address. Returns the responses and the
-    /// failures, both in member order. `ask` receives each member's index, node and name. Fails
-    /// if no member responds and one refuses the user.
+    /// Queries the members concurrently. Returns the responses and the failures, both in member
+    /// order. `ask` receives each member's index and route. Fails if no member responds and one
+    /// refuses the user.
     pub(crate) async fn ask_each<T, F>(
         &self,
         members: Vec<Member>,
-        ask: impl Fn(usize, Arc<Node>, String) -> F,
+        ask: impl Fn(usize, MemberRoute) -> F,
     ) -> Result<(Vec<T>, Vec<Unanswered>), Error>
     where
         T: Send + 'static,
@@ -61,14 +49,8 @@ impl Client {
     {
         let mut asked = JoinSet::new();
         for (index, member) in members.iter().enumerate() {
-            let node = self.member_node(&member.name, &member.client);
-            let response = node.map(|node| ask(index, node, member.name.clone()));
-            asked.spawn(async move {
-                match response {
-                    Ok(response) => (index, response.await),
-                    Err(error) => (index, Err(error)),
-                }
-            });
+            let response = ask(index, MemberRoute::new(self, &member.name, &member.client));
+            asked.spawn(async move { (index, response.await) });
         }
         let mut response = asked.join_all().await;
         response.sort_by_key(|(index, _)| *index);

@@ -5,15 +5,15 @@ pub(crate) mod history;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use kvorum_wire::v1;
-use tokio::time::Instant;
+use kvorum_wire::v1::maintenance_client::MaintenanceClient;
+use tokio::time::{Instant, timeout_at};
 
 use crate::admin::calls;
+use crate::admin::members::route::MemberRoute;
 #[cfg(feature = "serde")]
 use crate::json::field;
-use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -134,8 +134,7 @@ impl Client {
     /// unresponsive member is not an error, and is listed in [`Repairs::unanswered`].
     pub async fn repair(&self, options: RepairOptions) -> Result<Repairs, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
-        let ask =
-            |_, node: Arc<Node>, name| async move { ask(&node, name, options, deadline).await };
+        let ask = |_, member| ask(member, options, deadline);
         let (nodes, unanswered) = self.ask_each(self.present().await?, ask).await?;
         Ok(Repairs { nodes, unanswered })
     }
@@ -159,17 +158,19 @@ impl Client {
     }
 }
 
-/// Sends the repair request to the member named `asked`.
+/// Sends the repair request to one member.
 async fn ask(
-    node: &Node,
-    asked: String,
+    member: MemberRoute,
     options: RepairOptions,
     deadline: Instant,
 ) -> Result<NodeRepair, Error> {
     let RepairOptions { begin, bytes_per_second, transfer_bytes_per_second } = options;
     let request = v1::RepairRequest { begin, bytes_per_second, transfer_bytes_per_second };
-    let response = calls::repair(node, request, deadline).await?;
-    calls::expect_name(node, &asked, &response.name)?;
+    let (node, channel) = member.connect(deadline).await?;
+    let wait = deadline.saturating_duration_since(Instant::now());
+    let response = timeout_at(deadline, MaintenanceClient::new(channel).repair(request)).await;
+    let response = calls::convert_result(&node, wait, response)?;
+    calls::expect_name(&node, &member.name, &response.name)?;
     Ok(NodeRepair {
         name: response.name,
         counted: response.counted,

@@ -10,10 +10,9 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::admin::calls;
+use crate::admin::members::route::MemberRoute;
 #[cfg(feature = "serde")]
 use crate::json::field;
-use crate::routing::node::Node;
-use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
 
 /// Nodes report progress every second. One that reports nothing for this long, or for the client's
@@ -101,7 +100,7 @@ impl Client {
         let members = self.present().await?;
         let (read, progress) = (Progress::new(vec![(0, 0); members.len()]), Arc::new(progress));
         let read = Arc::new(read);
-        let ask = |index: usize, node: Arc<Node>, name: String| {
+        let ask = |index: usize, member| {
             let (read, progress) = (Arc::clone(&read), Arc::clone(&progress));
             let report = move |bytes, of_bytes| {
                 let mut read = read.lock().unwrap_or_else(PoisonError::into_inner);
@@ -109,23 +108,22 @@ impl Client {
                 let (bytes, of_bytes) = read.iter().fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
                 progress(bytes, of_bytes);
             };
-            async move { ask(&node, &name, silence, report).await }
+            ask(member, silence, report)
         };
         let (nodes, unanswered) = self.ask_each(members, ask).await?;
         Ok(Verification { nodes, unanswered })
     }
 }
 
-/// Scrubs the member named `asked`.
+/// Scrubs one member.
 async fn ask(
-    node: &Node,
-    asked: &str,
+    member: MemberRoute,
     silence: Duration,
     report: impl Fn(u64, u64),
 ) -> Result<VerifiedNode, Error> {
-    let channel = calls::channel(node, Instant::now() + OPEN_TIMEOUT).await?;
+    let (node, channel) = member.connect(Instant::now() + silence).await?;
     let mut client = MaintenanceClient::new(channel);
-    let no_response = || calls::no_response(node, silence);
+    let no_response = || calls::no_response(&node, silence);
     let started = timeout(silence, client.verify(v1::VerifyRequest {})).await;
     let refused = |status: Status| calls::refused(node.address(), status);
     let mut stream = started.map_err(|_| no_response())?.map_err(refused)?.into_inner();
@@ -137,7 +135,7 @@ async fn ask(
             )));
         };
         let v1::VerifyResponse { name, bytes, of_bytes, done, tables, damage, note } = response;
-        calls::expect_name(node, asked, &name)?;
+        calls::expect_name(&node, &member.name, &name)?;
         report(bytes, of_bytes);
         if done {
             return Ok(VerifiedNode { name, tables, bytes, damage, note });

@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
 use kvorum_tls_client::Protocol;
-use kvorum_wire::CLUSTER_HEADER;
+use kvorum_wire::{CLUSTER_HEADER, MEMBER_HEADER};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response, Uri};
 use tonic::codegen::{BoxFuture, Service, StdError};
+use tonic::metadata::BinaryMetadataValue;
 use tonic::transport::{self, Endpoint};
 
 use crate::transport::dialer::Dialer;
-use crate::transport::socket::Diagnosis;
+use crate::transport::socket::{Diagnosis, Mismatch};
 
 /// A connection to one node.
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub(crate) struct Channel {
     transport: transport::Channel,
     dialer: Dialer,
     diagnosis: Diagnosis,
+    /// The member that is to serve the calls, if it matters.
+    member: Option<BinaryMetadataValue>,
 }
 
 impl Channel {
@@ -37,7 +40,12 @@ impl Channel {
         });
         let connected = endpoint.connect_with_connector(connector).await;
         let transport = connected.map_err(|error| explained(error, &diagnosis))?;
-        Ok(Self { transport, dialer: dialer.clone(), diagnosis })
+        Ok(Self { transport, dialer: dialer.clone(), diagnosis, member: None })
+    }
+
+    /// Names a member in every call. Another node then relays the calls to that member.
+    pub(crate) fn for_member(self, name: &str) -> Self {
+        Self { member: Some(BinaryMetadataValue::from_bytes(name.as_bytes())), ..self }
     }
 }
 
@@ -51,7 +59,11 @@ impl Service<Request<Body>> for Channel {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        request.headers_mut().extend(self.dialer.metadata().into_headers());
+        let mut metadata = self.dialer.metadata();
+        if let Some(member) = &self.member {
+            metadata.insert_bin(MEMBER_HEADER, member.clone());
+        }
+        request.headers_mut().extend(metadata.into_headers());
         let response = self.transport.call(request);
         let (cluster, diagnosis) = (self.dialer.cluster.clone(), Arc::clone(&self.diagnosis));
         Box::pin(async move {
@@ -63,7 +75,7 @@ impl Service<Request<Body>> for Channel {
     }
 }
 
-/// Replaces the error of a broken connection by the TLS failure that caused it, if any.
+/// Replaces the error of a broken connection by the mismatch that caused it, if any.
 fn explained(error: transport::Error, diagnosis: &Diagnosis) -> StdError {
-    diagnosis.get().map_or_else(|| error.into(), |failure| failure.clone().into())
+    diagnosis.get().map_or_else(|| error.into(), Mismatch::to_error)
 }

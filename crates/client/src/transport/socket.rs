@@ -1,5 +1,5 @@
-//! A connection's byte stream, with or without TLS. It notices the TLS failures that show only in
-//! the first bytes read, which HTTP/2 would report as a broken connection.
+//! A connection's byte stream, with or without TLS. It notices the TLS failures and the wrong ports
+//! that show only in the first bytes read, which HTTP/2 would report as a broken connection.
 
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
@@ -13,6 +13,8 @@ use tokio::net::TcpStream;
 
 /// The first bytes of a TLS alert. No HTTP/2 connection or raw stream starts with them.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
+/// The first byte of an error in the Redis protocol, which starts neither of them.
+const REDIS_ERROR: &[u8] = b"-";
 
 /// The two sides disagree about TLS, so the node has not read any request.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -30,8 +32,36 @@ impl TlsFailure {
     }
 }
 
-/// Where a socket leaves its TLS failure.
-pub(crate) type Diagnosis = Arc<OnceLock<TlsFailure>>;
+/// The server has answered the HTTP/2 preface as Redis does, and as a node's Redis ports do.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("this port speaks the Redis protocol, and is not a node's client port (7400 by default)")]
+pub(crate) struct RedisPort;
+
+impl RedisPort {
+    /// Whether it is among the causes of `error`.
+    pub(crate) fn caused(error: &(dyn StdError + 'static)) -> bool {
+        core::iter::successors(Some(error), |&it| it.source()).any(<dyn StdError>::is::<Self>)
+    }
+}
+
+/// Why the two sides cannot talk to each other.
+#[derive(Debug)]
+pub(crate) enum Mismatch {
+    Tls(TlsFailure),
+    RedisPort,
+}
+
+impl Mismatch {
+    pub(crate) fn to_error(&self) -> Box<dyn StdError + Send + Sync> {
+        match self {
+            Self::Tls(failure) => failure.clone().into(),
+            Self::RedisPort => RedisPort.into(),
+        }
+    }
+}
+
+/// Where a socket leaves the mismatch that it has noticed.
+pub(crate) type Diagnosis = Arc<OnceLock<Mismatch>>;
 
 trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -88,11 +118,16 @@ impl AsyncRead for Socket {
             self.has_read = read.is_ok();
             let failure = match &read {
                 Ok(()) if buffer.filled()[start..].starts_with(&TLS_ALERT) => {
-                    Some(TlsFailure::Expected)
+                    Some(Mismatch::Tls(TlsFailure::Expected))
+                }
+                Ok(()) if buffer.filled()[start..].starts_with(REDIS_ERROR) => {
+                    Some(Mismatch::RedisPort)
                 }
                 Ok(()) => None,
                 // In TLS 1.3 the server refuses a client certificate after the handshake.
-                Err(error) => HandshakeError::explain(error).map(TlsFailure::Handshake),
+                Err(error) => {
+                    HandshakeError::explain(error).map(TlsFailure::Handshake).map(Mismatch::Tls)
+                }
             };
             if let Some(failure) = failure {
                 self.diagnosis.get_or_init(|| failure);

@@ -5,8 +5,8 @@ use kvorum_client::{Error, Unanswered};
 /// The advice of a command that asks every member.
 pub fn for_unanswered(members: &[Unanswered]) -> &'static str {
     if members.iter().any(is_out_of_reach) {
-        "this command connects to each member: see kvctl status, and run kvctl where their \
-         advertised addresses can be reached"
+        "nodes relay this command only to members that they reach, and not during an upgrade: see \
+         kvctl status, or run kvctl where the advertised addresses can be reached"
     } else {
         "see kvctl status, and try again"
     }

@@ -6,7 +6,7 @@ pub mod ranges;
 
 use std::time::Duration;
 
-use kvorum_cli::internal::{Align, Cell, Table, quoted, size};
+use kvorum_cli::internal::{Align, Cell, Table, exact_duration, exact_size, quoted};
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Consistency, Error, Keyspace, Level};
 
@@ -38,7 +38,7 @@ pub fn table(keyspaces: &[Keyspace]) -> String {
             Cell::from(keyspace.min_write),
             Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(consistency_text(keyspace.consistency)),
-            Cell::from(size_text(keyspace.max_pair_bytes.into())),
+            Cell::from(exact_size(keyspace.max_pair_bytes.into())),
             Cell::from(&keyspace.placement),
         ]);
     }
@@ -61,7 +61,7 @@ pub fn lines(keyspace: &Keyspace) -> String {
         keyspace.min_write,
         ttl_text(keyspace.ttl),
         consistency_text(keyspace.consistency),
-        size_text(keyspace.max_pair_bytes.into()),
+        exact_size(keyspace.max_pair_bytes.into()),
         keyspace.placement,
     );
     if !keyspace.ranges.is_empty() {
@@ -70,16 +70,17 @@ pub fn lines(keyspace: &Keyspace) -> String {
     match keyspace.split_size_bytes {
         None => {}
         Some(0) => text += "split size   off\n",
-        Some(bytes) => text += &format!("split size   {}\n", size_text(bytes)),
+        Some(bytes) => text += &format!("split size   {}\n", exact_size(bytes)),
     }
     let cache = &keyspace.cache;
     let eviction = cache.eviction.as_deref().unwrap_or("none");
     if cache.max_size_bytes > Some(0) || eviction != "none" {
-        let limit = cache.max_size_bytes.filter(|bytes| *bytes > 0).map_or("none".into(), size);
+        let limit =
+            cache.max_size_bytes.filter(|bytes| *bytes > 0).map_or("none".into(), exact_size);
         text += &format!("max size     {limit}\neviction     {}\n", one_line(eviction));
     }
     if let Some(bytes) = cache.max_value_bytes.filter(|bytes| *bytes > 0) {
-        text += &format!("max value    {}\n", size_text(bytes.into()));
+        text += &format!("max value    {}\n", exact_size(bytes.into()));
     }
     if let Some(flags) = &keyspace.notifications
         && !flags.is_empty()
@@ -123,17 +124,7 @@ fn consistency_text(consistency: Option<Consistency>) -> String {
 }
 
 fn ttl_text(ttl: Option<Duration>) -> String {
-    ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
-}
-
-fn size_text(bytes: u64) -> String {
-    if bytes.is_multiple_of(1 << 20) {
-        format!("{}MiB", bytes >> 20)
-    } else if bytes.is_multiple_of(1 << 10) {
-        format!("{}KiB", bytes >> 10)
-    } else {
-        format!("{bytes}B")
-    }
+    ttl.map_or_else(|| "none".to_owned(), exact_duration)
 }
 
 #[cfg(test)]
@@ -192,7 +183,7 @@ mod tests {
         assert_eq!(text, expected);
         assert!(
             lines(&limited(carts(), 2000))
-                .ends_with("1h 30m\nconsistency  strict\nsize limit   2000B\nplacement    key\n")
+                .ends_with("1h 30m\nconsistency  strict\nsize limit   2kB\nplacement    key\n")
         );
     }
 }

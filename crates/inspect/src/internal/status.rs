@@ -7,7 +7,7 @@ pub mod states;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_cli::internal::{Align, Cell, Table, age, size, state_colour, wrapped};
+use kvorum_cli::internal::{Align, Cell, Table, age, exact_size, size, state_colour, wrapped};
 use kvorum_cli::one_line;
 use kvorum_client::{
     CacheStats, Member, RedisIncompatibility, RedisStatus, Status, StatusReport, VerifyProgress,
@@ -82,7 +82,7 @@ fn cache_line(name: &str, stats: CacheStats) -> String {
     format!(
         "cache {name}: {} of {} ({fill:.0}%), {ratio}, {evictions} evictions",
         size(used_bytes),
-        size(max_bytes)
+        exact_size(max_bytes)
     )
 }
 
@@ -168,6 +168,9 @@ pub fn text(status: &Status, width: usize, in_colour: bool) -> String {
         let names: Vec<String> = members.map(|member| one_line(&member.name)).collect();
         text += &wrapped(&format!("{state} ({}): {meaning}", names.join(", ")), width);
     }
+    if let Some(note) = size_without_partitions(status) {
+        text += &wrapped(&one_line(&note), width);
+    }
     if let Some(note) = scale_down::note(&status.members) {
         text += &wrapped(&one_line(&note), width);
     }
@@ -175,6 +178,27 @@ pub fn text(status: &Status, width: usize, in_colour: bool) -> String {
         text += &wrapped(&format!("warning: {}", one_line(warning)), width);
     }
     text
+}
+
+/// The table of `kvctl node list`, which has all columns.
+pub fn node_table(status: &Status, in_colour: bool) -> String {
+    members(status, usize::MAX).render(in_colour)
+}
+
+/// Explains the size of the running members that hold no partition.
+fn size_without_partitions(status: &Status) -> Option<String> {
+    let is_empty = |member: &&Member| {
+        member.partitions == 0 && member.bytes > 0 && matches!(&*member.state, "up" | "left")
+    };
+    let names: Vec<&str> = status.members.iter().filter(is_empty).map(|it| &*it.name).collect();
+    if names.is_empty() || status.epoch == 0 {
+        return None;
+    }
+    Some(format!(
+        "note: DATA is the size of a store's files; on {}, these hold only the log, hints and \
+         garbage; see kvctl disk",
+        names.join(", ")
+    ))
 }
 
 fn members(status: &Status, width: usize) -> Table {
@@ -295,6 +319,13 @@ mod tests {
         for word in ["RACK", "WEIGHT", "HEARTBEAT", "PEER", "ID", ", version 0.1.0"] {
             assert!(wide.contains(word), "{word}: {wide}");
         }
+    }
+
+    #[test]
+    fn the_size_of_a_member_without_partitions_is_explained() {
+        let mut status = status();
+        status.members[0].partitions = 0;
+        assert!(text(&status, usize::MAX, false).contains("on n1, these hold only the log"));
     }
 
     #[test]

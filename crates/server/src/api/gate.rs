@@ -1,6 +1,7 @@
 //! Turns credentials into principals. Everything it needs is on this node, so a client can log in
 //! while other nodes are down.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,6 +13,7 @@ use super::identity::Method;
 use super::observer::Observer;
 use super::principal::Principal;
 use super::refusal;
+use super::voucher::Voucher;
 use crate::host::clock::Clock;
 use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_loop::Snapshot;
@@ -55,6 +57,20 @@ impl Gate {
         action: Action<'_>,
     ) -> Result<Principal, Refusal> {
         let principal = Principal::new(Arc::clone(self), credentials);
+        principal.authorize(action)?;
+        self.observer.admitted(principal.caller(), action);
+        Ok(principal)
+    }
+
+    /// Like [`Self::admit`], for the client of a trusted peer, which has connected from `relay`.
+    pub(crate) fn admit_relayed(
+        self: &Arc<Self>,
+        voucher: &Voucher,
+        relay: Option<SocketAddr>,
+        action: Action<'_>,
+    ) -> Result<Principal, Refusal> {
+        let origin = voucher.origin_here(relay);
+        let principal = Principal::relayed(Arc::clone(self), origin, &voucher.credential);
         principal.authorize(action)?;
         self.observer.admitted(principal.caller(), action);
         Ok(principal)

@@ -12,7 +12,9 @@ mod tests;
 
 use std::sync::Arc;
 
-use kvorum_auth::{ANONYMOUS, Access, AuthError, CLUSTER_KEY_USER, Token, TokenId, User};
+use kvorum_auth::{
+    ANONYMOUS, Access, AuthError, CLUSTER_KEY_USER, Token, TokenId, TokenRecord, User,
+};
 use kvorum_cluster::View;
 use kvorum_config::{Protection, is_loopback};
 use kvorum_frontend::{Bearer, Credentials, Origin, Refusal, Right};
@@ -20,6 +22,8 @@ use kvorum_gossip::State;
 
 use super::action::Action;
 use super::refusal;
+use super::voucher::Verified;
+use crate::peer::credentials::PeerCredentials;
 
 /// How a client has tried to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +41,10 @@ pub(super) enum Proof {
     Token(Result<Token, AuthError>),
     MalformedHeader,
     Certificate(Arc<str>),
+    /// The id of a user's token, whose secret the relaying member has checked.
+    RelayedToken(TokenId),
+    /// The same for the token of a cluster key.
+    RelayedClusterKey(TokenId),
 }
 
 /// What may be recorded about a client, whether or not it was accepted.
@@ -91,10 +99,31 @@ impl Proof {
         }
     }
 
-    /// The token, if it claims to come from a cluster key.
-    pub(super) fn cluster_key_token(&self) -> Option<&Token> {
-        let Self::Token(Ok(token)) = self else { return None };
-        token.is_from_cluster_key().then_some(token)
+    pub(super) fn relayed(credential: &Verified) -> Self {
+        match credential {
+            Verified::None => Self::None,
+            Verified::Token(id) => Self::RelayedToken(*id),
+            Verified::ClusterKey(id) => Self::RelayedClusterKey(*id),
+            Verified::Certificate(user) => Self::Certificate(Arc::clone(user)),
+        }
+    }
+
+    /// Whether it claims to come from a cluster key.
+    pub(super) fn claims_cluster_key(&self) -> bool {
+        match self {
+            Self::Token(Ok(token)) => token.is_from_cluster_key(),
+            Self::RelayedClusterKey(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it comes from one of this node's cluster keys.
+    pub(super) fn is_cluster_key(&self, own: &PeerCredentials) -> bool {
+        match self {
+            Self::Token(Ok(token)) => token.is_from_cluster_key() && own.accepts_token(token),
+            Self::RelayedClusterKey(id) => own.has_token_id(*id),
+            _ => false,
+        }
     }
 }
 
@@ -152,19 +181,19 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
         }
         Proof::Token(Ok(token)) => {
             caller.token_id = Some(token.id());
-            match facts.view.catalog.security().authenticate(token, facts.unix_ms) {
-                Ok((user, record)) => {
-                    expires_at_ms = record.expires_ms();
-                    Ok(Holder::User(Arc::clone(user)))
-                }
-                Err(error @ AuthError::Unknown { .. }) => Err(unknown(error, facts.view)),
-                Err(error) => {
-                    if let AuthError::Expired { user, .. } = &error {
-                        caller.user = Some(Arc::clone(user));
-                    }
-                    Err(refusal::unauthenticated(error))
-                }
-            }
+            let found = facts.view.catalog.security().authenticate(token, facts.unix_ms);
+            expires_at_ms = found.as_ref().ok().and_then(|(_, record)| record.expires_ms());
+            token_user(found, &mut caller, facts.view)
+        }
+        Proof::RelayedClusterKey(id) => {
+            (caller.method, caller.token_id) = (Method::ClusterKey, Some(*id));
+            cluster_key(facts)
+        }
+        Proof::RelayedToken(id) => {
+            caller.token_id = Some(*id);
+            let found = facts.view.catalog.security().token(*id, facts.unix_ms);
+            expires_at_ms = found.as_ref().ok().and_then(|(_, record)| record.expires_ms());
+            token_user(found, &mut caller, facts.view)
         }
     };
     match &holder {
@@ -208,6 +237,24 @@ fn anonymous(origin: Origin, facts: Facts<'_>) -> Result<Holder, Refusal> {
         Ok(Holder::User(Arc::new(granted)))
     } else {
         Ok(Holder::User(Arc::clone(anonymous)))
+    }
+}
+
+/// The owner of an expired token is refused, but recorded in `caller`.
+fn token_user(
+    found: Result<(&Arc<User>, &TokenRecord), AuthError>,
+    caller: &mut Caller,
+    view: &View,
+) -> Result<Holder, Refusal> {
+    match found {
+        Ok((user, _)) => Ok(Holder::User(Arc::clone(user))),
+        Err(error @ AuthError::Unknown { .. }) => Err(unknown(error, view)),
+        Err(error) => {
+            if let AuthError::Expired { user, .. } = &error {
+                caller.user = Some(Arc::clone(user));
+            }
+            Err(refusal::unauthenticated(error))
+        }
     }
 }
 

@@ -10,13 +10,14 @@ use std::time::Duration;
 use kvorum_auth::User;
 use kvorum_cluster::{Catalog, Now, View};
 use kvorum_frontend::remote::Remote;
-use kvorum_frontend::{ApiRequest, Credentials, Origin, Part, Refusal};
+use kvorum_frontend::{ApiRequest, Credentials, Origin, Part, Refusal, Right};
 
 use super::action::Action;
 use super::gate::Gate;
 use super::identity::{Caller, Facts, Holder, Identity, Method, Proof, identify};
 use super::observer::Meter;
 use super::refusal;
+use super::voucher::{Verified, Voucher};
 use crate::api::request::action_of;
 use crate::runtime::shard_loop::ReplyObserver;
 
@@ -44,18 +45,20 @@ impl Principal {
         Self::resolve(gate, credentials.remote.cloned(), credentials.origin, Proof::of(credentials))
     }
 
+    pub(super) fn relayed(gate: Arc<Gate>, origin: Origin, credential: &Verified) -> Self {
+        Self::resolve(gate, None, origin, Proof::relayed(credential))
+    }
+
     fn resolve(gate: Arc<Gate>, remote: Option<Remote>, origin: Origin, proof: Proof) -> Self {
         let view = Arc::clone(&gate.snapshot.borrow().view);
-        let key_token = proof.cluster_key_token();
-        let key_generation = key_token.map(|_| gate.peer_credentials.generation());
+        let key_generation = proof.claims_cluster_key().then(|| gate.peer_credentials.generation());
         let facts = Facts {
             view: &view,
             unix_ms: gate.clock.now().unix_ms,
             has_peer_credentials: gate.peer_credentials.is_configured(),
             has_certificate: gate.has_certificate,
             protection: gate.observer.listeners().protection,
-            is_cluster_key: key_token
-                .is_some_and(|token| gate.peer_credentials.accepts_token(token)),
+            is_cluster_key: proof.is_cluster_key(&gate.peer_credentials),
         };
         let identity = identify(origin, &proof, facts);
         let meter = gate.observer.meter(&identity, view.catalog.security());
@@ -99,6 +102,20 @@ impl Principal {
     /// How the client has authenticated.
     pub(crate) fn method(&self) -> Method {
         self.caller().method
+    }
+
+    /// Describes the client to a member that is to serve its call. A relayed call takes a
+    /// connection between the nodes, so only those who may see the members can have one.
+    pub(crate) fn voucher(&self) -> Result<Voucher, Refusal> {
+        self.authorize(Action::new("relay", Right::Monitor))?;
+        let Caller { origin, method, user, token_id } = self.caller().clone();
+        let credential = match method {
+            Method::Anonymous => Some(Verified::None),
+            Method::Token => token_id.map(Verified::Token),
+            Method::ClusterKey => token_id.map(Verified::ClusterKey),
+            Method::Certificate => user.map(Verified::Certificate),
+        };
+        Ok(Voucher { origin, credential: credential.expect("an accepted client is identified") })
     }
 
     pub(super) fn gate(&self) -> &Gate {

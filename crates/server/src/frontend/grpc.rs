@@ -12,6 +12,7 @@ mod health;
 mod journal;
 mod kv;
 mod outcome;
+pub(super) mod relay;
 mod rules;
 mod session;
 mod status;
@@ -47,11 +48,13 @@ use crate::api::admin::NodeHandle;
 use crate::api::data;
 use crate::net::accept::{Accepted, for_grpc};
 use crate::net::arrivals::Arrivals;
+use crate::peer::relay::RelayClient;
 use crate::runtime::usage::Port;
 use admin::AdminService;
 use cluster_guard::ClusterGuard;
 use guests::WithGuests;
 use kv::KvService;
+use relay::Relaying;
 use rules::Enforcer;
 use session::SessionStream;
 use strong::StrongService;
@@ -79,6 +82,7 @@ pub(crate) async fn serve(
     node: Arc<NodeHandle>,
     process: ActorId,
     guests: Arc<[Arc<dyn Http2Guest>]>,
+    relay: Arc<RelayClient>,
 ) {
     const COMPILED: &str = "the descriptors were compiled with this crate";
     let (reporter, health_service) = tonic_health::server::health_reporter();
@@ -94,7 +98,7 @@ pub(crate) async fn serve(
     let guard = ClusterGuard(node.snapshot.clone());
     let enforcer = Enforcer(Arc::clone(&node.gate));
     let strong = StrongService { stopped: node.stopped.clone() };
-    let admin = AdminService(node);
+    let admin = AdminService(Arc::clone(&node));
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_RESPONSE_BYTES);
@@ -126,6 +130,11 @@ pub(crate) async fn serve(
         .layer(interceptor)
         .layer(MapRequestLayer::new(rules::attach))
         .layer(InterceptorLayer::new(enforcer))
+        .layer(layer_fn(move |grpc| Relaying {
+            grpc,
+            node: Arc::clone(&node),
+            client: Arc::clone(&relay),
+        }))
         .layer(MapResponseLayer::new(unread::count_until_sent))
         .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))

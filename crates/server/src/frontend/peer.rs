@@ -28,7 +28,8 @@ use tonic::{Request, Response, Status, Streaming};
 use v1::peer_monitor_server::PeerMonitorServer;
 use v1::peer_server::PeerServer;
 
-use super::grpc::builder;
+use super::grpc::{builder, relay};
+use crate::api::admin::NodeHandle;
 use crate::codec;
 use crate::net::accept::{Accepted, ConnectionInfo};
 use crate::net::arrivals::Arrivals;
@@ -41,6 +42,7 @@ use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{MAX_DATA_MESSAGE, MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
 use crate::peer::rejection::Rejection;
+use crate::peer::relay::PATH_PREFIX;
 use crate::peer::task::Task;
 use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_inbox::PeerInlet;
@@ -82,11 +84,12 @@ pub(crate) async fn serve_grpc(
         .map(move |accepted| std::io::Result::Ok(accepted.metered(&meter).into_grpc(&stalls)));
     let monitor = PeerMonitorServer::from_arc(Arc::clone(&peer_service))
         .max_decoding_message_size(monitor::MAX_REQUEST_BYTES);
+    let relayed = relay::member::routes(Arc::clone(&peer_service));
     let peer_service = PeerServer::new(GrpcPeer { service: peer_service, shards })
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
     let peer_routes = Routes::new(peer_service).add_service(monitor).into_axum_router();
-    let peer_routes = wrong_port.explain(peer_routes, "peer");
+    let peer_routes = wrong_port.explain(peer_routes.nest_service(PATH_PREFIX, relayed), "peer");
     let _ = builder().add_routes(peer_routes.into()).serve_with_incoming(peers).await;
 }
 
@@ -100,6 +103,8 @@ pub(crate) struct PeerService {
     pub(crate) credentials: PeerCredentials,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) monitor: Monitor,
+    /// For the calls that other nodes relay.
+    pub(crate) node: Arc<NodeHandle>,
 }
 
 impl PeerService {
@@ -242,7 +247,7 @@ async fn deliver_control(
 impl PeerService {
     /// Checks that the caller is an authenticated member of this cluster. `what` names its call for
     /// the log. The call must keep the watcher.
-    fn admit_member(
+    pub(super) fn admit_member(
         &self,
         remote: Remote,
         metadata: &MetadataMap,

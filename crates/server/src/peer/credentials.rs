@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use kvorum_auth::Token;
+use kvorum_auth::{Token, TokenId};
 use kvorum_cluster::Cluster;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 use kvorum_tls::{CertificateInfo, PeerTls};
@@ -111,6 +111,11 @@ impl PeerCredentials {
     /// Whether a client's token is derived from one of the current cluster keys.
     pub(crate) fn accepts_token(&self, token: &Token) -> bool {
         self.trust().own.keys.iter().any(|key| Token::from_cluster_key(&key.0) == *token)
+    }
+
+    /// Whether this is the id of the token of one of this node's cluster keys.
+    pub(crate) fn has_token_id(&self, id: TokenId) -> bool {
+        self.trust().own.keys.iter().any(|key| Token::from_cluster_key(&key.0).id() == id)
     }
 
     /// Rises after every change of the credentials. It takes no lock.

@@ -18,6 +18,7 @@ use crate::frontend::grpc;
 use crate::frontend::peer::{self, PeerService};
 use crate::frontend::protocol::{self, RunningProtocol};
 use crate::net::accept::Accepted;
+use crate::peer::relay::RelayClient;
 use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
 /// How long a stopping node waits for in-flight requests, across all threads.
@@ -50,6 +51,7 @@ pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError
 pub(crate) struct Services {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) peers: Arc<PeerService>,
+    pub(crate) relay: Arc<RelayClient>,
     pub(crate) protocols: Vec<RunningProtocol>,
     /// The memory of the client ports.
     pub(crate) allowance: Arc<Allowance>,
@@ -121,7 +123,7 @@ struct Connections {
 
 /// Serves the connections of one shard thread until the node stops and has drained.
 async fn run_services(index: ShardIndex, services: Services, connections: Connections) {
-    let Services { node, peers: peer_service, protocols, all_drained, .. } = services;
+    let Services { node, peers: peer_service, relay, protocols, all_drained, .. } = services;
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
@@ -132,7 +134,7 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
     }
     tokio::spawn(ranges::watch_thread(Arc::clone(&node), index));
     let guests = protocols.iter().filter_map(|running| running.service.http2_guest()).collect();
-    let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process, guests);
+    let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process, guests, relay);
     let mut client_tasks = vec![tokio::spawn(grpc)];
     for (running, connections) in protocols.into_iter().zip(connections.protocols) {
         let stalls = Arc::clone(&stalls);

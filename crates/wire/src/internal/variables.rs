@@ -66,6 +66,7 @@ pub const NODE_SETTINGS: &[&str] = &[
 /// The other variables that users set.
 const OPTIONS: &[&str] = &[
     "CONFIG",
+    "CONTEXT",
     "ENDPOINT",
     "TLS_CA",
     "TOKEN",

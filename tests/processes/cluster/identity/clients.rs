@@ -34,12 +34,11 @@ fn an_advertised_address_in_another_cluster_counts_as_unreachable() {
     block_on(async { fill(&Client::connect(config(&[&far])).await.unwrap()).await });
     assert_eq!((count(&far), count(&near)), (KEYS, 0));
     // Both nodes are called n1, so only the cluster id tells them apart.
-    for command in ["hints", "verify", "repair"] {
-        let output = far.kvctl("n1", &[command]);
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let foreign = format!("belongs to cluster {}", cluster_id(near.node("n1")));
-        assert!(text.contains(&foreign), "{command}: {text}");
-    }
+    far.run("n1", &["repair", "--rate", "3MiB"]);
+    let rate = |cluster: &Cluster| {
+        cluster.json("n1", &["repair"])["nodes"][0]["bytes_per_second"].as_u64()
+    };
+    assert_eq!((rate(&far), rate(&near)), (Some(3 << 20), Some(0)));
 }
 
 #[test]

@@ -54,6 +54,7 @@ fn the_secure_python_example_works_as_documented() {
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(directory.path()).env("PATH", path);
         command.env("KVORUM_ENDPOINT", &node.cluster.nodes[0].client).env("PROJECT", PROJECT);
+        xtask::process::hide_contexts(&mut command);
         command
     };
     let layout = "mkdir -p examples/python; cp \"$PROJECT\"/examples/python/*.py examples/python; \

@@ -41,7 +41,7 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
             KVCTL.complain(&line);
         }
         let question = format!("convert keyspace {name} to placement {placement}?");
-        ask::require(args.yes, question, "nothing was converted").await?;
+        ask::require(target, args.yes, question, "nothing was converted").await?;
         let started = target.client.admin().convert_keyspace(&args.name, &placement).await;
         conversion = started.map_err(failure)?;
     }

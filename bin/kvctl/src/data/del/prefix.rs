@@ -32,7 +32,7 @@ pub(super) async fn run(
             return print_deleted(target, 0);
         }
         let question = question(matching, &prefix, &target.keyspace);
-        ask::confirm(question, "nothing was deleted").await?;
+        ask::confirm(target, question, "nothing was deleted").await?;
     }
     match delete_keys(&target.client, scan, &options).await {
         Ok(deleted) => print_deleted(target, deleted),

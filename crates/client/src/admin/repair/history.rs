@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use tonic::{Response, Status};
 
 use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
+use crate::admin::members::route::MemberRoute;
 use crate::routing::node::Node;
 use crate::transport::channel::Channel;
 use crate::{Admin, Error, Unanswered};
@@ -82,11 +83,11 @@ impl Admin<'_> {
     pub async fn journal_copies(self) -> Result<JournalCopies, Error> {
         let wait = self.client.timeout();
         let members = self.status().await?.status.members;
-        let ask = |_, node: Arc<Node>, name: String| async move {
-            let mut service = connect(&node, wait).await?;
+        let ask = |_, member: MemberRoute| async move {
+            let (node, mut service) = connect(&member, wait).await?;
             let listed = finish(&node, wait, service.list_copies(v1::ListCopiesRequest {})).await?;
-            calls::expect_name(&node, &name, &listed.name)?;
-            let copies = listed.copies.into_iter().map(|copy| from_wire(copy, &name, &node));
+            calls::expect_name(&node, &member.name, &listed.name)?;
+            let copies = listed.copies.into_iter().map(|copy| from_wire(copy, &member));
             Ok(copies.collect::<Vec<_>>())
         };
         let (lists, mut unanswered) = self.client.ask_each(members, ask).await?;
@@ -109,9 +110,10 @@ impl Admin<'_> {
         reverse: bool,
     ) -> Result<CopyPage, Error> {
         let wait = self.client.timeout();
-        let node = self.client.member_node(&copy.node, &copy.address)?;
+        let member = MemberRoute::new(self.client, &copy.node, &copy.address);
+        let (node, mut service) = connect(&member, wait).await?;
         let request = v1::ReadCopyRequest { id: copy.id.unwrap_or(0), start, end, reverse };
-        let page = finish(&node, wait, connect(&node, wait).await?.read_copy(request)).await?;
+        let page = finish(&node, wait, service.read_copy(request)).await?;
         let register =
             |v1::CopyRegister { name, ballot, value }| CopyRegister { name, ballot, value };
         Ok(CopyPage {
@@ -162,11 +164,12 @@ impl Admin<'_> {
     async fn choose(self, request: v1::ChooseHistoryRequest) -> Result<Vec<Unanswered>, Error> {
         let wait = self.client.timeout();
         let members = self.status().await?.status.members;
-        let ask = |_, node: Arc<Node>, _| {
+        let ask = |_, member: MemberRoute| {
             let request = request.clone();
             async move {
                 // Connecting and the call each get the whole timeout.
-                finish(&node, wait, connect(&node, wait).await?.choose_history(request)).await
+                let (node, mut service) = connect(&member, wait).await?;
+                finish(&node, wait, service.choose_history(request)).await
             }
         };
         let (_, unanswered) = self.client.ask_each(members, ask).await?;
@@ -174,11 +177,11 @@ impl Admin<'_> {
     }
 }
 
-fn from_wire(copy: v1::JournalCopy, name: &str, node: &Node) -> JournalCopy {
+fn from_wire(copy: v1::JournalCopy, member: &MemberRoute) -> JournalCopy {
     JournalCopy {
         id: Some(copy.id).filter(|id| *id != 0),
         state: copy.state,
-        node: name.to_owned(),
+        node: member.name.clone(),
         keyspace: copy.keyspace,
         partition: copy.partition,
         position: copy.position,
@@ -186,13 +189,16 @@ fn from_wire(copy: v1::JournalCopy, name: &str, node: &Node) -> JournalCopy {
         bytes: copy.bytes,
         stamp: copy.stamp,
         slots: copy.slots,
-        address: node.address().to_owned(),
+        address: member.address.clone(),
     }
 }
 
-async fn connect(node: &Node, wait: Duration) -> Result<MaintenanceClient<Channel>, Error> {
-    let channel = calls::channel(node, Instant::now() + wait).await?;
-    Ok(MaintenanceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES))
+async fn connect(
+    member: &MemberRoute,
+    wait: Duration,
+) -> Result<(Arc<Node>, MaintenanceClient<Channel>), Error> {
+    let (node, channel) = member.connect(Instant::now() + wait).await?;
+    Ok((node, MaintenanceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)))
 }
 
 async fn finish<T>(

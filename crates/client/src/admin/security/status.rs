@@ -2,7 +2,6 @@
 //! member is queried.
 
 use core::time::Duration;
-use std::sync::Arc;
 
 use kvorum_wire::v1;
 use tokio::task::JoinSet;
@@ -10,9 +9,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Service, nonzero, service};
 use crate::admin::calls;
+use crate::admin::members::route::MemberRoute;
 #[cfg(feature = "serde")]
 use crate::json::field;
-use crate::routing::node::Node;
 use crate::{Client, Error, Rights, Unanswered};
 
 /// What the cluster requires of connections, and what it audits.
@@ -93,9 +92,8 @@ pub struct InsecureClient {
 }
 
 impl Client {
-    /// Returns the security status. Asks one endpoint, and then all other members concurrently, at
-    /// their client addresses. Needs the right `monitor`. These calls do not count as activity of
-    /// an insecure client.
+    /// Returns the security status. Asks one endpoint, and then all other members concurrently.
+    /// Needs the right `monitor`. These calls do not count as activity of an insecure client.
     ///
     /// # Errors
     /// As [`Admin::status`](crate::Admin::status). An unresponsive member is not an error, and is
@@ -108,10 +106,10 @@ impl Client {
         let deadline = Instant::now() + core.config.timeout;
         let mut asked = JoinSet::new();
         for member in members.into_iter().filter(|member| member.name != first.node) {
-            let node = self.member_node(&member.name, &member.client);
+            let route = MemberRoute::new(self, &member.name, &member.client);
             asked.spawn(async move {
                 let state = if member.up { "up" } else { "down" }.to_owned();
-                let answer = ask(node, &member.name, deadline).await;
+                let answer = ask(route, deadline).await;
                 answer.map_err(|error| Unanswered { name: member.name, state, error })
             });
         }
@@ -136,17 +134,14 @@ impl Client {
     }
 }
 
-/// Fetches the status of the member `name`.
-async fn ask(
-    node: Result<Arc<Node>, Error>,
-    name: &str,
-    deadline: Instant,
-) -> Result<NodeSecurity, Error> {
-    let (node, now) = (node?, Instant::now());
-    let mut client = service(calls::channel(&node, deadline).await?);
+/// Fetches the status of one member.
+async fn ask(member: MemberRoute, deadline: Instant) -> Result<NodeSecurity, Error> {
+    let now = Instant::now();
+    let (node, channel) = member.connect(deadline).await?;
+    let mut client = service(channel);
     let answer = timeout_at(deadline, client.status(v1::SecurityStatusRequest {})).await;
     let status = calls::convert_result(&node, deadline.saturating_duration_since(now), answer)?;
-    calls::expect_name(&node, name, &status.node)?;
+    calls::expect_name(&node, &member.name, &status.node)?;
     Ok(NodeSecurity::from_wire(status))
 }
 

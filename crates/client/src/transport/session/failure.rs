@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use crate::Cause;
 use crate::error::Root;
 use crate::error::without_outcome;
-use crate::transport::socket::TlsFailure;
+use crate::transport::socket::{RedisPort, TlsFailure};
 
 /// The reason why a session ended, or could not take a request.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -48,7 +48,10 @@ pub(crate) enum Lost {
 
 impl Failure {
     pub(crate) fn is_wrong_port(&self) -> bool {
-        matches!(self, Failure::Status(status) if wrong_port(status).is_some())
+        match self {
+            Failure::Status(status) => wrong_port(status).is_some() || RedisPort::caused(&**status),
+            _ => false,
+        }
     }
 
     pub(crate) fn is_tls(&self) -> bool {

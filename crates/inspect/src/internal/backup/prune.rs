@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvorum_backup::{BackupId, Pruned};
-use kvorum_cli::internal::size;
+use kvorum_cli::internal::{exact_duration, size};
 use serde_json::{Value, json};
 
 use super::describe::counted;
@@ -14,7 +14,7 @@ pub fn short_retention(within: Duration, cutoff_ms: u64) -> String {
     format!(
         "--keep-within {} keeps only the backups since {} UTC; `m` means minutes, and months are \
          written as in `6months`",
-        humantime::format_duration(within),
+        exact_duration(within),
         time::utc(cutoff_ms)
     )
 }

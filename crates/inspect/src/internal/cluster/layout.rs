@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvorum_cli::internal::{Align, Cell, Table, age, size, wrapped};
+use kvorum_cli::internal::{Align, Cell, Table, age, exact_size, size, wrapped};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Layout, RebalanceError, RebalanceEstimate, Workload};
 
@@ -18,7 +18,7 @@ pub fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEst
         ("DC", Align::Left),
         ("RACK", Align::Left),
         ("WEIGHT", Align::Right),
-        ("REPLICAS", Align::Right),
+        ("PARTITIONS", Align::Right),
         ("TARGET", Align::Right),
         ("LEADS", Align::Right),
         ("PARTNERS", Align::Right),
@@ -74,6 +74,14 @@ pub fn progress(layout: &Layout, total: usize, elapsed: Duration) -> String {
     format!("{left} of {total} replicas to move, {}{time}", size(layout.bytes))
 }
 
+/// Confirms a transfer rate in bytes per second, of which 0 means `auto`.
+pub fn rate_text(rate: u64) -> String {
+    match rate {
+        0 => "transfer rate: auto, the capacity that requests leave free\n".to_owned(),
+        _ => format!("transfer rate: at most {}/s to each node\n", exact_size(rate)),
+    }
+}
+
 /// Explains why the wait for rebalancing has ended early.
 pub fn wait_failure(error: RebalanceError) -> Failure {
     match error {
@@ -88,7 +96,7 @@ pub fn wait_failure(error: RebalanceError) -> Failure {
 
 fn estimate_text(estimate: &RebalanceEstimate) -> String {
     let time = age(estimate.duration.as_millis() as u64);
-    let limit = |rate| format!(" at {}/s to {}", size(rate), estimate.node);
+    let limit = |rate| format!(" at {}/s to {}", exact_size(rate), estimate.node);
     let limit = estimate.bytes_per_second.map_or_default(limit);
     match &estimate.held_up_by {
         Some(cause) => {
@@ -175,9 +183,9 @@ mod tests {
     fn text_shows_placement_and_pending_moves() {
         let expected = "\
 4 partitions, replication 3
-NAME  STATE  DC   RACK   WEIGHT  REPLICAS  TARGET  LEADS  PARTNERS  OPS/S
-n1    up     dc1  rack1       1         4       3      4         1    250
-n4    up     dc1  rack1       1         0       3      -         -      -
+NAME  STATE  DC   RACK   WEIGHT  PARTITIONS  TARGET  LEADS  PARTNERS  OPS/S
+n1    up     dc1  rack1       1           4       3      4         1    250
+n4    up     dc1  rack1       1           0       3      -         -      -
 3 replicas to move, about 3.0 MB
   1 more on n4
   2 from n1 to n4
@@ -226,8 +234,8 @@ warning: n3 is down
             let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
             estimate_text(&RebalanceEstimate::new(&layout, rate).unwrap())
         };
-        assert!(shown(100_000).starts_with("rebalancing takes about 20.0 s at 100.0 kB/s to n4"));
-        assert!(shown(10_000).starts_with("rebalancing takes about 100.0 s at 10.0 kB/s to n5"));
+        assert!(shown(100_000).starts_with("rebalancing takes about 20.0 s at 100kB/s to n4"));
+        assert!(shown(10_000).starts_with("rebalancing takes about 100.0 s at 10kB/s to n5"));
         layout.moves.iter_mut().for_each(|it| it.to = None);
         assert!(RebalanceEstimate::new(&layout, |_| None).is_none());
     }

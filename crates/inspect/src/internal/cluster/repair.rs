@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_cli::internal::{Align, Cell, Table, age, quoted, size};
+use kvorum_cli::internal::{Align, Cell, Table, age, exact_size, quoted, size};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{NodeRepair, Repairs, SyncSummary, Unanswered};
 
@@ -88,7 +88,7 @@ pub fn failure(report: &Repairs, is_finished: bool) -> Option<Failure> {
 fn rate_text(bytes_per_second: u64) -> String {
     match bytes_per_second {
         0 => "auto".to_owned(),
-        bytes => format!("{}/s", size(bytes)),
+        bytes => format!("{}/s", exact_size(bytes)),
     }
 }
 
@@ -126,9 +126,9 @@ mod tests {
             node("n2", &[Some(50), None, Some(90), Some(80)]),
         ];
         let expected = concat!(
-            "NODE  IN SYNC     FOR  TO COMPARE  KEYS FETCHED     READ       RATE\n",
-            "n1     2 of 2   7.0 s           0            12  34.0 MB  67.1 MB/s\n",
-            "n2     1 of 2  80.0 s           0            12  34.0 MB  67.1 MB/s\n",
+            "NODE  IN SYNC     FOR  TO COMPARE  KEYS FETCHED     READ     RATE\n",
+            "n1     2 of 2   7.0 s           0            12  34.0 MB  64MiB/s\n",
+            "n2     1 of 2  80.0 s           0            12  34.0 MB  64MiB/s\n",
         );
         assert_eq!(text(&nodes), expected);
         let report = |nodes: &[NodeRepair]| Repairs { nodes: nodes.to_vec(), unanswered: vec![] };

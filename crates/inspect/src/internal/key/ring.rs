@@ -31,7 +31,7 @@ pub fn balance_text(ring: &Ring) -> String {
         ("PARTITIONS", Align::Right),
         ("SHARE", Align::Right),
         ("FAIR", Align::Right),
-        ("FIRST", Align::Right),
+        ("LEADS", Align::Right),
     ]);
     for share in &ring.shares {
         // Replicas are placed per data centre, so shares are relative to the node's own.

@@ -1,8 +1,8 @@
 //! The text of `kvctl user` and `kvctl whoami`.
 
 use kvorum_cli::Failure;
-use kvorum_cli::internal::{Align, Cell, Table, quoted, size};
-use kvorum_client::{Error, Identity, IssuedToken, RateLimits, User};
+use kvorum_cli::internal::{Align, Cell, Table, exact_size, quoted};
+use kvorum_client::{Error, Identity, IssuedToken, RateLimits, TokenInfo, User};
 
 use super::fields;
 use crate::internal::wording::date;
@@ -35,11 +35,41 @@ pub fn details(user: &User) -> String {
     }
     let mut table = Table::new(["TOKEN ID", "CREATED", "EXPIRES"].map(|it| (it, Align::Left)));
     for token in &user.tokens {
-        let expires = token.expires_ms.map_or_else(|| "never".into(), date);
-        let expires = if token.expired { format!("{expires} (expired)") } else { expires };
-        table.row([Cell::from(&token.id), date(token.created_ms).into(), expires.into()]);
+        table.row(token_cells(token));
     }
     format!("{text}\n{}", table.render(false))
+}
+
+/// A row for each token of these users.
+pub fn token_table(users: &[User]) -> String {
+    let columns = ["TOKEN ID", "CREATED", "EXPIRES", "USER"];
+    let mut table = Table::new(columns.map(|column| (column, Align::Left)));
+    for user in users {
+        for token in &user.tokens {
+            let [id, created, expires] = token_cells(token);
+            table.row([id, created, expires, Cell::from(&user.name)]);
+        }
+    }
+    table.render(false)
+}
+
+/// The tokens of these users, each with the name of its user.
+pub fn tokens_as_json(users: &[User]) -> serde_json::Value {
+    let mut tokens = Vec::new();
+    for user in users {
+        for token in &user.tokens {
+            let mut entry = serde_json::json!(token);
+            entry["user"] = user.name.as_str().into();
+            tokens.push(entry);
+        }
+    }
+    serde_json::json!({ "tokens": tokens })
+}
+
+fn token_cells(token: &TokenInfo) -> [Cell; 3] {
+    let expires = token.expires_ms.map_or_else(|| "never".into(), date);
+    let expires = if token.expired { format!("{expires} (expired)") } else { expires };
+    [Cell::from(&token.id), date(token.created_ms).into(), expires.into()]
 }
 
 /// Whom the cluster takes the caller for.
@@ -53,10 +83,10 @@ pub fn identity_text(identity: Identity) -> String {
     ])
 }
 
-/// Formats rate limits: `100 requests/s, 1.0 MB/s`, or `none`.
+/// Formats rate limits: `100 requests/s, 1MB/s`, or `none`.
 pub fn limits(limits: RateLimits) -> String {
     let requests = limits.requests_per_second.map(|it| format!("{it} requests/s"));
-    let bytes = limits.bytes_per_second.map(|it| format!("{}/s", size(it)));
+    let bytes = limits.bytes_per_second.map(|it| format!("{}/s", exact_size(it)));
     requests.into_iter().chain(bytes).reduce(|a, b| format!("{a}, {b}")).unwrap_or("none".into())
 }
 

@@ -1,6 +1,22 @@
-//! The lines of `kvctl status --watch`.
+//! The table of `kvctl events`, and the lines of `kvctl status --watch`.
 
-use kvorum_client::MemberEvent;
+use kvorum_cli::internal::{Align, Cell, Table};
+use kvorum_client::{ClusterEvent, MemberEvent};
+
+use crate::internal::wording::date;
+
+/// A row for each event that the node `seen_by` remembers, the oldest first.
+pub fn table(events: &[ClusterEvent], seen_by: &str) -> String {
+    let seen_by = kvorum_cli::one_line(seen_by);
+    if events.is_empty() {
+        return format!("{seen_by} has seen no event since it started\n");
+    }
+    let mut table = Table::new(["TIME", "KIND", "EVENT"].map(|column| (column, Align::Left)));
+    for event in events {
+        table.row([&date(event.at_ms), &event.kind, &event.message].map(Cell::from));
+    }
+    format!("events as seen by {seen_by}\n{}", table.render(false))
+}
 
 /// `12:00:01 n3 up -> suspect (seen by n1)`.
 pub fn line(event: &MemberEvent) -> String {

@@ -128,6 +128,8 @@ fn freed_by(snapshot: &Snapshot) -> BTreeMap<String, String> {
     };
     let reserve = "nothing: the next writes use it; it grows with bursts of writes, as far as \
                    the memtables that --memory allows";
+    let other = "nothing, for the node's own files, which stay small; you, for any files in \
+                 lsm/damaged and any copies in `kvctl history list`";
     let remedies = [
         ("live", "deletes, expiry and eviction; `kvctl bigkeys` names the largest keys".into()),
         ("garbage", garbage),
@@ -135,7 +137,7 @@ fn freed_by(snapshot: &Snapshot) -> BTreeMap<String, String> {
         ("log", "the next flush: of a full memtable, or within a minute of a delete".into()),
         ("hints", hints),
         ("reserve", reserve.to_owned()),
-        ("other", "you: files in lsm/damaged, and the copies in `kvctl history list`".into()),
+        ("other", other.to_owned()),
     ];
     remedies.into_iter().map(|(part, remedy)| (part.to_owned(), remedy)).collect()
 }

@@ -161,3 +161,23 @@ fn in_protected_mode_other_machines_have_the_rights_that_were_granted_by_name() 
     assert!(!holder.may(Action::new("get", Right::Read).on_keyspace("default")));
     assert!(!holder.may(Action::new("user.create", Right::Admin)));
 }
+
+#[test]
+fn a_relayed_client_is_looked_up_in_this_nodes_view() {
+    let view = view(shop());
+    let relayed = |credential: Verified, facts| {
+        let origin = Origin { address: None, is_encrypted: true };
+        let Identity { caller, holder, .. } = identify(origin, &Proof::relayed(&credential), facts);
+        holder.map(|_| caller.user.unwrap().to_string()).map_err(|refusal| refusal.kind)
+    };
+    let (known, unknown) = (token(1).id(), token(2).id());
+    assert_eq!(relayed(Verified::Token(known), facts(&view)), Ok("shop".into()));
+    assert_eq!(relayed(Verified::Certificate("shop".into()), facts(&view)), Ok("shop".into()));
+    for credential in
+        [Verified::Token(unknown), Verified::ClusterKey(known), Verified::Certificate("eve".into())]
+    {
+        assert_eq!(relayed(credential, facts(&view)), Err(Unauthenticated));
+    }
+    let protected = Facts { protection: Protection::Protected, ..facts(&view) };
+    assert_eq!(relayed(Verified::None, protected), Err(Protected));
+}

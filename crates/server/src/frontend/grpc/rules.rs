@@ -116,6 +116,14 @@ fn rule(path: &str) -> Option<Rule> {
     Some(Rule::Requires(Action::new(name, right)))
 }
 
+/// The action with which a client is admitted to a method that is not public.
+pub(super) fn required_action(path: &str) -> Option<Action<'static>> {
+    match rule(path)? {
+        Rule::Requires(action) => Some(action),
+        Rule::Public => None,
+    }
+}
+
 /// The operation under which a refused call to a data method is counted.
 fn operation(path: &str) -> Option<Operation> {
     Some(match path.strip_prefix("/kvorum.v1.")? {

@@ -20,6 +20,7 @@ use crate::frontend::protocol::RunningProtocol;
 use crate::net::accept::Rejections;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::acceptor::PeerAcceptor;
+use crate::peer::relay::RelayClient;
 use crate::runtime::monitor::{self, Monitor, Queries};
 use crate::runtime::usage::Port;
 use crate::storage::compaction::Compactor;
@@ -41,13 +42,16 @@ pub(crate) fn prepare(parts: &Parts<'_>, monitor: Monitor) -> Services {
         credentials: parts.credentials(),
         traffic: Arc::clone(&parts.traffic),
         monitor,
+        node: Arc::clone(&node),
     };
+    let relay = RelayClient::new(parts.credentials(), parts.settings.peer_protocols.clone());
     let allowance = Allowance::new(parts.settings.memory);
     Services {
         protocols: start_protocols(parts, &node, &allowance),
         allowance,
         node,
         peers: Arc::new(peers),
+        relay: Arc::new(relay),
         all_drained: Arc::new(Barrier::new(parts.settings.shards)),
     }
 }

@@ -136,7 +136,7 @@ fn keyspaces(cluster: &Cluster) -> Vec<Figure> {
             figure(text("Mode"), "String", &keyspace["mode"]),
             figure(text("Placement"), "String", &keyspace["placement"]),
             figure(text("Quorum"), "String", &keyspace["consistency"]),
-            figure(text("Size limit"), "bytes", &keyspace["max_pair_bytes"]),
+            figure(text("Size limit"), "exactBytes", &keyspace["max_pair_bytes"]),
             figure(text("Keys"), "count", &json!(count(cluster, row))),
         ]);
         if !keyspace["ttl_ms"].is_null() {

@@ -118,10 +118,10 @@ impl Report {
     }
 
     /// Asks whether to carry out the plan, below its details.
-    pub fn question(&self, cluster: &str) -> String {
+    pub fn question(&self) -> String {
         let counts = self.counts();
         format!(
-            "overwrite {} and delete {} in cluster {cluster}, with all changes above?",
+            "overwrite {} and delete {}, with all changes above?",
             number_of_keys(counts.overwritten),
             counts.deleted,
         )

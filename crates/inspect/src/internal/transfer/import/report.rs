@@ -1,7 +1,7 @@
 //! The bad lines, notes and summary of an import from a file.
 
 use kvorum_bulk::{ImportEvent, ImportSummary, Ttl};
-use kvorum_cli::internal::quoted;
+use kvorum_cli::internal::{exact_duration, quoted};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::Keyspace;
 use kvorum_dump::{Format, Reader};
@@ -148,7 +148,7 @@ impl<'a> Report<'a> {
     /// Explains which TTL the `count` values without an expiry got, if the keyspace has a default.
     fn ttl_note(&self, count: u64) -> Option<String> {
         let ttl = self.keyspace.ttl.filter(|_| self.explains_ttl && count > 0)?;
-        let ttl = humantime::format_duration(ttl);
+        let ttl = exact_duration(ttl);
         let keyspace = &self.keyspace.name;
         Some(if self.has_expiries {
             format!(
