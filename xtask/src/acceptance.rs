@@ -53,7 +53,7 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 0.1)]
     scale: f64,
     /// For `large`: the data sets to run.
-    #[arg(long, value_parser = ["large", "db0"], default_values = ["large", "db0"])]
+    #[arg(long, value_parser = ["large", "pages", "db0"], default_values = ["large", "pages", "db0"])]
     keyspace: Vec<String>,
     /// For `upgrade`: flags for the nodes of both versions, such as `--shards 4`.
     #[arg(last = true)]

@@ -101,7 +101,10 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     // Storage engines behind one trait.
-    ("kvorum-engine", &["kvorum-node", "kvorum-lsm", "kvorum-cluster", "kvorum-record"]),
+    (
+        "kvorum-engine",
+        &["kvorum-node", "kvorum-lsm", "kvorum-cluster", "kvorum-record", "kvorum-journal"],
+    ),
     // What any protocol needs, and Redis: on a leader, and on a client's node.
     (
         "kvorum-frontend",

@@ -2,16 +2,27 @@
 //! can be checked without a second copy of the data.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Length of a key in bytes.
 pub(crate) const KEY: usize = 16;
-/// Length of a value in bytes.
-pub(crate) const VALUE: usize = 128;
-/// The size of one entry, without any engine's overhead.
-pub(crate) const PAIR: u64 = (KEY + VALUE) as u64;
+/// The default length of a value in bytes.
+pub(crate) const DEFAULT_VALUE: usize = 128;
+
+/// The length of all values in this process.
+static VALUE_BYTES: AtomicUsize = AtomicUsize::new(DEFAULT_VALUE);
 
 pub(crate) type Key = [u8; KEY];
-pub(crate) type Value = [u8; VALUE];
+pub(crate) type Value = Vec<u8>;
+
+/// Sets the length of the values. Call it before the first is made.
+pub(crate) fn set_value_bytes(bytes: usize) {
+    VALUE_BYTES.store(bytes, Ordering::Relaxed);
+}
+
+pub(crate) fn value_bytes() -> usize {
+    VALUE_BYTES.load(Ordering::Relaxed)
+}
 
 /// The increment of splitmix64 (Steele et al., Fast Splittable Pseudorandom Number Generators,
 /// 2014).
@@ -49,11 +60,11 @@ pub(crate) fn sorted(numbers: Range<u64>) -> Vec<(u64, u64)> {
 /// A value: its version, then half random and half repeated bytes, so that it is partly
 /// compressible.
 pub(crate) fn value(number: u64, version: u32) -> Value {
-    let mut value = [0; VALUE];
+    let mut value = vec![0; value_bytes()];
     let (head, rest) = value.split_at_mut(8);
     head[..4].copy_from_slice(&version.to_le_bytes());
     head[4..].copy_from_slice(&(number as u32).to_le_bytes());
-    let (random, repeating) = rest.split_at_mut(VALUE / 2);
+    let (random, repeating) = rest.split_at_mut(value_bytes() / 2);
     let seed = mix(number ^ (u64::from(version) << 40));
     for (at, word) in random.chunks_exact_mut(8).enumerate() {
         word.copy_from_slice(
@@ -71,7 +82,7 @@ pub(crate) fn version_of(value: &[u8]) -> Option<u32> {
 
 /// Whether `bytes` is exactly the value for this number and version.
 pub(crate) fn is_value(bytes: &[u8], number: u64, version: u32) -> bool {
-    bytes == value(number, version)
+    *bytes == *value(number, version)
 }
 
 /// A permutation of `0..count` that differs for each pass. A stride coprime to `count` reaches
@@ -111,6 +122,8 @@ mod tests {
 
     use super::*;
 
+    const VALUE: usize = DEFAULT_VALUE;
+
     #[test]
     fn no_two_numbers_share_a_key() {
         // Each step of the finalizer is invertible, so it is a bijection. Check the inverse on
@@ -147,7 +160,7 @@ mod tests {
         let good = value(7, 3);
         assert!(is_value(&good, 7, 3));
         for at in 0..VALUE {
-            let mut bad = good;
+            let mut bad = good.clone();
             bad[at] ^= 1;
             assert!(!is_value(&bad, 7, 3), "byte {at}");
         }

@@ -21,16 +21,22 @@ pub(crate) const L0_TABLES: u64 = 4;
 pub(crate) const FILTER_BITS: u8 = 10;
 /// Uncompressed bytes of a block of a table.
 pub(crate) const BLOCK_BYTES: u64 = 4 << 10;
+/// The size from which values are stored apart from their keys, if that is switched on.
+pub(crate) const SEPARATED_BYTES: u32 = 2 << 10;
+/// The dead share of a file of values from which it is rewritten. It is fixed in kvorum-lsm.
+pub(crate) const DEAD_SHARE: f32 = 0.4;
 /// Threads that flush and compact.
 pub(crate) const WORKERS: usize = 2;
 
-/// The memory budget of every engine.
+/// The memory budget of every engine, and its layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Memory {
     /// The size of the block or page cache.
     pub(crate) cache_bytes: u64,
     /// For each of [`BUFFERS`] memtables, in engines that have them.
     pub(crate) buffer_bytes: u64,
+    /// Whether large values are stored apart from their keys, in engines that can do so.
+    pub(crate) separates_values: bool,
 }
 
 /// When a put is acknowledged.
@@ -143,7 +149,8 @@ mod tests {
     use super::*;
     use crate::data;
 
-    const TINY: Memory = Memory { cache_bytes: 1 << 20, buffer_bytes: 256 << 10 };
+    const TINY: Memory =
+        Memory { cache_bytes: 1 << 20, buffer_bytes: 256 << 10, separates_values: false };
 
     #[test]
     fn every_engine_keeps_its_data_across_a_reopen() {

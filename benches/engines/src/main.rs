@@ -30,6 +30,7 @@ fn main() -> ExitCode {
         Command::Compare(args) => compare::compare(&args),
         Command::Run(args) => run(&args),
         Command::Prepare(args) => {
+            data::set_value_bytes(args.sizes.value_bytes as usize);
             let setting = Setting { name: args.engine, dir: &args.dir, sizes: &args.sizes };
             dies(args.die_with_parent)
                 .and_then(|()| prepare::prepare(setting, args.end))
@@ -46,6 +47,7 @@ fn run(args: &RunArgs) -> Result<ExitCode> {
     dies(args.die_with_parent)?;
     make_empty(&args.dir)?;
     let sizes = args.sizes.sizes();
+    data::set_value_bytes(sizes.value_bytes as usize);
     let run = workloads::run(
         &args.workload,
         Setting { name: args.engine, dir: &args.dir, sizes: &sizes },

@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::data::PAIR;
+use crate::data::{DEFAULT_VALUE, KEY};
 use crate::engines::Memory;
 
 /// Data sizes and durations. The data is about four times the size of the cache.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sizes {
     pub(crate) keys: u64,
+    pub(crate) value_bytes: u64,
+    /// Whether the engines that can do so store large values apart from their keys.
+    pub(crate) separates_values: bool,
     pub(crate) cache_bytes: u64,
     pub(crate) buffer_bytes: u64,
     /// The bytes that are only in the write-ahead log when the process is killed. In that workload,
@@ -38,6 +41,13 @@ pub(crate) struct SizeArgs {
     /// Number of keys to load or write [default: 2000000, short: 250000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1000..=1 << 40))]
     pub(crate) keys: Option<u64>,
+    /// Length of a value; the default number of keys shrinks to keep the size of the data [default:
+    /// 128]
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(16..=1 << 15))]
+    pub(crate) value_bytes: Option<u64>,
+    /// Store values of 2 KiB or more apart from their keys, in lsm, fjall and RocksDB
+    #[arg(long)]
+    pub(crate) separate_values: bool,
     /// Cache size in KiB [default: 65536, short: 8192]
     #[arg(long, value_name = "KIB", value_parser = clap::value_parser!(u64).range(256..=1 << 40))]
     pub(crate) cache_kib: Option<u64>,
@@ -67,8 +77,11 @@ impl SizeArgs {
     pub(crate) fn sizes(&self) -> Sizes {
         let preset = if self.short { Sizes::short() } else { Sizes::full() };
         let kib = |given: Option<u64>, preset| given.map_or(preset, |kib| kib << 10);
+        let value_bytes = self.value_bytes.unwrap_or(preset.value_bytes);
         Sizes {
-            keys: self.keys.unwrap_or(preset.keys),
+            keys: self.keys.unwrap_or(preset.keys * preset.pair() / (KEY as u64 + value_bytes)),
+            value_bytes,
+            separates_values: self.separate_values,
             cache_bytes: kib(self.cache_kib, preset.cache_bytes),
             buffer_bytes: kib(self.buffer_kib, preset.buffer_bytes),
             log_bytes: kib(self.log_kib, preset.log_bytes),
@@ -82,9 +95,20 @@ impl SizeArgs {
 
     /// The equivalent flags for a child process.
     pub(crate) fn arguments(&self) -> Vec<String> {
-        let Self { short, keys, cache_kib, buffer_kib, log_kib, seconds, limit } = self;
+        let Self {
+            short,
+            keys,
+            value_bytes,
+            separate_values,
+            cache_kib,
+            buffer_kib,
+            log_kib,
+            seconds,
+            limit,
+        } = self;
         let counts = [
             ("keys", keys),
+            ("value-bytes", value_bytes),
             ("cache-kib", cache_kib),
             ("buffer-kib", buffer_kib),
             ("log-kib", log_kib),
@@ -96,7 +120,9 @@ impl SizeArgs {
         let times = times
             .into_iter()
             .filter_map(|(name, time)| time.map(|time| format!("--{name}={time}")));
-        short.then(|| "--short".to_owned()).into_iter().chain(counts).chain(times).collect()
+        let switches = [("--short", short), ("--separate-values", separate_values)];
+        let switches = switches.into_iter().filter(|(_, is_on)| **is_on);
+        switches.map(|(name, _)| name.to_owned()).chain(counts).chain(times).collect()
     }
 }
 
@@ -104,6 +130,8 @@ impl Sizes {
     fn full() -> Self {
         Self {
             keys: 2_000_000,
+            value_bytes: DEFAULT_VALUE as u64,
+            separates_values: false,
             cache_bytes: 64 << 20,
             buffer_bytes: 32 << 20,
             log_bytes: 128 << 20,
@@ -118,6 +146,8 @@ impl Sizes {
     fn short() -> Self {
         Self {
             keys: 250_000,
+            value_bytes: DEFAULT_VALUE as u64,
+            separates_values: false,
             cache_bytes: 8 << 20,
             buffer_bytes: 8 << 20,
             log_bytes: 16 << 20,
@@ -129,23 +159,29 @@ impl Sizes {
         }
     }
 
+    /// The size of one entry, without any engine's overhead.
+    pub(crate) fn pair(&self) -> u64 {
+        KEY as u64 + self.value_bytes
+    }
+
     pub(crate) fn memory(&self) -> Memory {
-        Memory { cache_bytes: self.cache_bytes, buffer_bytes: self.buffer_bytes }
+        let Self { cache_bytes, buffer_bytes, separates_values, .. } = *self;
+        Memory { cache_bytes, buffer_bytes, separates_values }
     }
 
     /// The budget for recovery: large enough that nothing is flushed from the memtables.
     pub(crate) fn log_memory(&self) -> Memory {
-        Memory { cache_bytes: self.cache_bytes, buffer_bytes: 2 * self.log_bytes }
+        Memory { buffer_bytes: 2 * self.log_bytes, ..self.memory() }
     }
 
     /// The number of keys that fill `log_bytes`.
     pub(crate) fn log_keys(&self) -> u64 {
-        self.log_bytes.div_ceil(PAIR)
+        self.log_bytes.div_ceil(self.pair())
     }
 
     /// The number of keys whose data fills half the cache.
     pub(crate) fn hot_keys(&self) -> u64 {
-        (self.cache_bytes / 2 / PAIR).clamp(1, self.keys)
+        (self.cache_bytes / 2 / self.pair()).clamp(1, self.keys)
     }
 
     pub(crate) fn limit(&self) -> Duration {
@@ -176,17 +212,18 @@ mod tests {
     #[test]
     fn the_data_is_about_four_times_the_cache() {
         for sizes in [Sizes::full(), Sizes::short()] {
-            let ratio = (sizes.keys * PAIR) as f64 / sizes.cache_bytes as f64;
+            let ratio = (sizes.keys * sizes.pair()) as f64 / sizes.cache_bytes as f64;
             assert!((4.0..4.5).contains(&ratio), "{ratio}");
-            assert!(sizes.log_keys() * PAIR >= sizes.log_bytes);
+            assert!(sizes.log_keys() * sizes.pair() >= sizes.log_bytes);
         }
     }
 
     #[test]
     fn arguments_round_trip() {
-        let lines: [&[&str]; 3] = [
+        let lines: [&[&str]; 4] = [
             &["x"],
             &["x", "--short"],
+            &["x", "--value-bytes=9000", "--separate-values"],
             &["x", "--keys=5000", "--seconds=0.25", "--log-kib=512", "--limit=9"],
         ];
         for line in lines {

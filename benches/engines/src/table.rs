@@ -39,11 +39,14 @@ pub(crate) fn text(report: &Report) -> String {
 fn head(report: &Report) -> String {
     let sizes = &report.sizes;
     let mut text = format!(
-        "rounds: {}, in {:.0} s on {} CPUs: {} keys, cache {} KiB, 3 memtables of {} KiB\n",
+        "rounds: {}, in {:.0} s on {} CPUs: {} keys, values of {} bytes{}, cache {} KiB, 3 \
+         memtables of {} KiB\n",
         report.rounds,
         report.seconds,
         report.processors,
         sizes.keys,
+        sizes.value_bytes,
+        if sizes.separates_values { " apart from their keys" } else { "" },
         sizes.cache_bytes >> 10,
         sizes.buffer_bytes >> 10
     );

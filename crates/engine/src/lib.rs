@@ -242,6 +242,10 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
+    /// Lets the engine write value tables from now on. Releases before directory format 9 cannot
+    /// open such a store, so call it only once the node cannot be rolled back to one.
+    fn enable_value_tables(&self) {}
+
     /// Reports the free space on the engine's disk, so that the engine starts only compactions that
     /// fit. Call it about once a second. Does not block on disk I/O.
     fn limit_space(&self, _free_bytes: u64) {}
@@ -278,6 +282,17 @@ pub trait Engine: Send + Sync {
     /// The estimated live data and garbage in each group of ranges, from a small sample; `None` if
     /// the engine cannot tell. All ranges must be disjoint. May block.
     fn space(&self, _groups: &[Vec<KeyRange>]) -> Option<Vec<Space>> {
+        None
+    }
+
+    /// The size of the value tables in bytes; `None` if the engine has no such tables.
+    fn value_table_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// The bytes written to the log and to tables for each byte that was submitted since the store
+    /// was opened; `None` if the engine cannot tell.
+    fn write_amplification(&self) -> Option<f64> {
         None
     }
 
@@ -355,6 +370,8 @@ pub struct LsmOptions {
     pub open_tables: Option<usize>,
     /// The [baselines](Engine::add_baseline) of the previous opening to keep.
     pub baselines: Vec<u64>,
+    /// Whether to write [value tables](Engine::enable_value_tables) from the start.
+    pub value_tables: bool,
 }
 
 /// Lets an engine decide which expired values can no longer be read, and so can be dropped.

@@ -48,6 +48,12 @@ const FILE_GROWTH: u64 = 4;
 /// Compactions need buffers, so there is at most one for this much of the process's memory.
 const BYTES_PER_WORKER: u64 = 32 << 20;
 const BLOCK_BYTES: u64 = 4 << 10;
+/// The size from which a record goes to a value table. A smaller one would share its block there
+/// with records of unrelated keys, and its stub would be a large part of it.
+const MIN_SEPARATED_BYTES: usize = 2 << 10;
+/// The numbers of L0 tables at which they are compacted, and at which writers are slowed down.
+const L0_COMPACT: usize = 8;
+const L0_SLOW: usize = 16;
 /// A cache miss is served inline if the data is in the page cache. One in this many misses fills
 /// the caches. Frequently read keys are thus cached soon, while one-off reads evict little.
 const MISSES_PER_FILL: u64 = 16;
@@ -166,8 +172,11 @@ impl LsmEngine {
         let reports = Arc::new(Reports::new(Arc::clone(&completions)));
         let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
         let recorder = Arc::clone(&completions);
+        let options = options(&memory)
+            .open_tables(lsm.open_tables)
+            .min_separated_bytes(lsm.value_tables.then_some(MIN_SEPARATED_BYTES));
         let db = Db::at(directory)
-            .options(options(&memory).open_tables(lsm.open_tables))
+            .options(options)
             .baselines(lsm.baselines)
             .compaction_filter(expiry)
             .set_aside(damaged.iter().map(|table| directory.join(table)))
@@ -239,7 +248,6 @@ impl LsmEngine {
 /// Derives the engine options from the memory budget.
 fn options(memory: &Shares) -> Options {
     let memtable_bytes = memory.memtable_bytes();
-    let l0_compact = 4;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let most_workers = (memory.process / BYTES_PER_WORKER).clamp(2, 32) as usize;
     Options::default()
@@ -249,8 +257,10 @@ fn options(memory: &Shares) -> Options {
         .cache_bytes(memory.blocks as usize)
         .compression(Compression::Lz4)
         .bottom_compression(Compression::Lz4)
-        .l0_compact(l0_compact)
-        .level_base_bytes(memtable_bytes * l0_compact as u64)
+        .value_compression(Compression::Zstd)
+        .l0_compact(L0_COMPACT)
+        .l0_slow(L0_SLOW)
+        .level_base_bytes(memtable_bytes * L0_COMPACT as u64)
         .target_file_bytes(memtable_bytes)
         .file_growth(FILE_GROWTH)
         .sync_interval(SYNC_INTERVAL)
@@ -444,6 +454,10 @@ impl Engine for LsmEngine {
         self.db.compact().map_err(|error| self.reports.error(&error))
     }
 
+    fn enable_value_tables(&self) {
+        self.db.set_min_separated_bytes(Some(MIN_SEPARATED_BYTES)).expect("the size is valid");
+    }
+
     fn limit_space(&self, free_bytes: u64) {
         self.db.limit_space(free_bytes);
     }
@@ -486,6 +500,14 @@ impl Engine for LsmEngine {
             ranges.iter().map(|range| Some((&range.start, range.end.as_ref()?))).collect()
         });
         self.db.space(&bounds.collect::<Option<Vec<_>>>()?).ok()
+    }
+
+    fn value_table_bytes(&self) -> Option<u64> {
+        Some(self.db.metrics().value_tables.bytes)
+    }
+
+    fn write_amplification(&self) -> Option<f64> {
+        Some(figures::write_amplification(&self.db.metrics()))
     }
 
     fn figures(&self) -> Vec<Figure> {
@@ -568,6 +590,7 @@ fn opening_error(error: &Error) -> StoreError {
              `kvctl restore`"
         }
         Error::Locked { .. } => "stop the node that uses it, or choose another --data-dir",
+        Error::ForeignFile { .. } => "move that file away",
         Error::MissingFeature { .. } => "the data is intact",
         Error::Format { .. } => {
             "start the version that wrote it; to change versions, export with that version and \

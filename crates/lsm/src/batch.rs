@@ -201,6 +201,7 @@ impl<'a> Iterator for Operations<'a> {
     fn next(&mut self) -> Option<Operation<'a>> {
         self.0.next().map(|(kind, key, value)| match kind {
             Kind::Put => Operation::Put { key, value },
+            Kind::Stub => unreachable!("a batch has no stubs"),
             Kind::Delete => Operation::Delete { key },
         })
     }
@@ -294,7 +295,8 @@ impl FusedIterator for Ops<'_> {}
 fn split_op<'a>(rest: &mut &'a [u8]) -> Result<(Kind, &'a [u8], &'a [u8]), &'static str> {
     let (&kind, tail) = rest.split_first().ok_or("a batch ends before its last operation")?;
     *rest = tail;
-    let kind = Kind::from_byte(kind).ok_or("an operation has an unknown kind")?;
+    let kind = Kind::from_byte(kind).filter(|kind| *kind != Kind::Stub);
+    let kind = kind.ok_or("an operation has an unknown kind")?;
     let key_len = split_varint(rest)?;
     let value_len = if kind == Kind::Put { split_varint(rest)? } else { 0 };
     if !(1..=MAX_KEY).contains(&key_len) {

@@ -106,6 +106,14 @@ impl Builder {
         self
     }
 
+    /// Opens an existing database without changing its directory. All writes fail with
+    /// [`Error::Invalid`]. Several processes can do so at once, but none while it is open for
+    /// writing. Unflushed writes are recovered in memory.
+    pub fn read_only(mut self) -> Self {
+        self.opening.is_read_only = true;
+        self
+    }
+
     /// Sets a filter that can remove or rewrite entries during compaction.
     pub fn compaction_filter(mut self, filter: impl CompactionFilter) -> Self {
         self.opening.filter = Some(Arc::new(filter));
@@ -182,7 +190,8 @@ impl Builder {
 }
 
 impl Db {
-    /// Opens the database in `dir`, creating it if it does not exist.
+    /// Opens the database in `dir`, creating it and its parent directories if they do not exist.
+    /// Other files in `dir` are left alone.
     ///
     /// Unflushed writes are first replayed from the WAL, up to the size of [`Options::memtables`]
     /// memtables. After a crash they are also flushed to tables, which adds to the time that this
@@ -217,6 +226,7 @@ impl Db {
                 dir: dir.into(),
                 options,
                 runner: Runner::Threads,
+                is_read_only: false,
                 filter: None,
                 quarantine: Vec::new(),
                 baselines: Default::default(),
@@ -231,7 +241,7 @@ impl Db {
     fn start(engine: Arc<Engine>) -> Result<Self> {
         let db = Self { owner: Arc::new(Owner { engine, threads: Threads::default() }) };
         let engine = &db.owner.engine;
-        if engine.runner == Runner::Threads {
+        if engine.runner == Runner::Threads && !engine.is_read_only {
             let spawn = |name: &str, body: Box<dyn FnOnce() + Send>| {
                 let spawned = db.owner.threads.spawn(name, body);
                 spawned.map_err(|error| Error::io("start a thread for", &engine.dir, error))
@@ -250,7 +260,8 @@ impl Db {
         &self.owner.engine
     }
 
-    /// Returns the value of a key. Takes O(log n) in memory, and reads at most one block per level.
+    /// Returns the value of a key. Takes O(log n) in memory, and reads at most one block per level
+    /// and one of a value table.
     ///
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
@@ -316,7 +327,8 @@ impl Db {
     /// Returns the smallest key and its value, or `None` if there are no keys.
     ///
     /// Like [`last`](Self::last), it opens a [`range`](Self::range) and steps over deleted keys
-    /// that are not compacted yet. To consume a queue, start a range after the last key taken.
+    /// that are not compacted yet. If that happens often, they are compacted, unless a snapshot or
+    /// a baseline is held.
     ///
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
@@ -532,13 +544,25 @@ impl Db {
     /// Reclaims the space of all deleted, overwritten and expired entries and of the old WAL
     /// segments. Unlike [`compact_range`](Self::compact_range), it skips tables that cannot shrink,
     /// and needs free space for only one table at a time. Work that does not fit is left out.
-    /// Expired entries are found through [`CompactionFilter::hint`].
+    /// Expired entries are found through [`CompactionFilter::hint`]. Afterwards no file has a
+    /// deleted key or value, unless a reader holds it or its rewrite did not fit.
     ///
     /// # Errors
     /// Same as [`write`](Self::write).
     pub fn compact(&self) -> Result<()> {
         self.engine().check()?;
         self.engine().compact_all()
+    }
+
+    /// Changes [`Options::min_separated_bytes`] for the flushes from now on, for example once a
+    /// downgrade to a version without value tables is ruled out.
+    ///
+    /// # Errors
+    /// Returns [`Error::Option`] if the size is out of range.
+    pub fn set_min_separated_bytes(&self, bytes: Option<usize>) -> Result<()> {
+        self.engine().options.clone().min_separated_bytes(bytes).validate()?;
+        self.engine().min_separated_bytes.store(bytes.unwrap_or(0), Ordering::Relaxed);
+        Ok(())
     }
 
     /// Reports the free disk space. Call it about once a second. Compactions then leave room for

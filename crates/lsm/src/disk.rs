@@ -3,16 +3,18 @@
 //! of the file formats.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub(crate) mod descriptors;
 mod lock;
+mod overlay;
 mod real;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 
 pub(crate) use lock::HeldHere;
+pub(crate) use overlay::Overlay;
 pub use real::RealDisk;
 
 /// A file system. Paths are used as given, and parent directories are not created implicitly.
@@ -27,6 +29,13 @@ pub trait Disk: Send + Sync + 'static {
     /// # Errors
     /// Fails on I/O errors, and if the file does not exist.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
+    /// Opens an existing file that will not be written.
+    ///
+    /// # Errors
+    /// Same as [`open`](Self::open).
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path)
+    }
     /// Renames a file, replacing any file at `to`. The rename is atomic across a crash, and durable
     /// once the directory is synced.
     ///
@@ -63,6 +72,20 @@ pub trait Disk: Send + Sync + 'static {
     /// # Errors
     /// Returns [`io::ErrorKind::WouldBlock`] if the lock is already held.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
+    /// Takes a lock that excludes [`lock`](Self::lock), but may admit other shared ones.
+    ///
+    /// # Errors
+    /// Same as [`lock`](Self::lock).
+    fn lock_shared(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        self.lock(path)
+    }
+    /// Returns a form of the path that does not depend on the current directory.
+    ///
+    /// # Errors
+    /// Fails if the current directory is unknown.
+    fn absolute(&self, path: &Path) -> io::Result<PathBuf> {
+        Ok(path.to_owned())
+    }
 }
 
 /// An open file. All I/O is positional, so threads can share it.
@@ -87,6 +110,8 @@ pub trait DiskFile: Send + Sync {
     fn read_exact_at_once(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
+    /// Announces a read, so that several can be in progress at once. It is only a hint.
+    fn will_read(&self, _offset: u64, _len: usize) {}
     /// Writes `parts` consecutively at `offset`, extending the file if necessary.
     ///
     /// # Errors
@@ -98,6 +123,13 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// Fails on I/O errors.
     fn allocate(&self, len: u64) -> io::Result<()>;
+    /// Extends a shorter file to `len` bytes, which need not take space until they are written.
+    ///
+    /// # Errors
+    /// Fails on I/O errors.
+    fn extend(&self, len: u64) -> io::Result<()> {
+        self.allocate(len)
+    }
     /// Truncates the file to `len` bytes.
     ///
     /// # Errors

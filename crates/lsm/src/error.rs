@@ -47,6 +47,17 @@ pub enum Error {
         /// The directory. Compare it as a path, not as text: it may end in `/.`.
         path: PathBuf,
     },
+    /// The directory has no database, and a file that one would take for its own. Nothing was
+    /// changed.
+    #[error(
+        "cannot create a database beside {}, whose name it may need; choose an empty directory",
+        file.display()
+    )]
+    #[non_exhaustive]
+    ForeignFile {
+        /// The file.
+        file: PathBuf,
+    },
     /// An option is out of range. The database was not opened.
     #[error("option {name} must {must}")]
     Option {

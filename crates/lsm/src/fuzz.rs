@@ -23,14 +23,16 @@ mod forge;
 mod samples;
 #[cfg(test)]
 mod tests;
+mod values;
 
 pub use samples::samples;
+pub use values::values;
 
 /// The name and entry point of a fuzz target.
 pub type Target = (&'static str, fn(&[u8]) -> bool);
 
 /// All targets.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 16] = [
     ("batch", batch),
     ("log", log_segment),
     ("log_frames", log_frames),
@@ -46,6 +48,7 @@ pub const TARGETS: [Target; 15] = [
     ("index", index),
     ("filter", filter),
     ("block", block),
+    ("values", values),
 ];
 
 const NUMBER: u64 = 7;

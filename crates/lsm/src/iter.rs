@@ -7,13 +7,16 @@ mod bounds;
 mod level;
 mod merge;
 mod range;
+mod skips;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use bounds::{EdgeKind, Edges};
 pub(crate) use level::{Level, LevelCursor};
-pub(crate) use merge::MergeCursor;
+pub(crate) use merge::{Direction, MergeCursor};
 pub use range::Range;
+pub(crate) use range::StubReader;
+pub(crate) use skips::{Skipped, Skips};
 #[cfg(test)]
 pub(crate) use snapshot::SnapshotCursor;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::Pick;
+use crate::iter::Skipped;
 use crate::version::File;
 
 mod threads;
@@ -40,6 +41,10 @@ pub(crate) enum Job {
     Inspect,
     /// Estimate the garbage that this table of this level holds or creates.
     Survey(usize, Arc<File>),
+    /// Estimate the dead share of these tables of these levels.
+    Estimate(Vec<(usize, Arc<File>)>),
+    /// Remove the deleted entries that ranges keep stepping over.
+    Sweep(Skipped),
     /// Save the profiles of the tables.
     SaveProfiles,
 }
@@ -63,6 +68,8 @@ pub(crate) struct State {
     pub(crate) flushing: bool,
     /// Whether a [`Job::Survey`] is running.
     pub(crate) surveying: bool,
+    /// Whether a [`Job::Estimate`] is running.
+    pub(crate) estimating: bool,
     /// Whether a regular compaction has started since reclamation last had a turn.
     pub(crate) has_compacted: bool,
     finished: u64,

@@ -13,19 +13,25 @@ pub(crate) const LAST_SEQUENCE: Sequence = (1 << 56) - 1;
 pub(crate) const TRAILER: usize = 8;
 
 /// The kind of a write. The order matters: at equal sequence numbers, which stored entries never
-/// have, a put sorts first.
+/// have, the highest kind sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(crate) enum Kind {
     Delete = 0,
     Put = 1,
+    /// A put whose value is in a value table. Only the tables of the tree have this kind.
+    Stub = 2,
 }
 
 impl Kind {
+    /// The kind for the target of a search. It sorts before all entries with its sequence number.
+    pub(crate) const SEEK: Self = Self::Stub;
+
     pub(crate) fn from_byte(byte: u8) -> Option<Self> {
         match byte {
             0 => Some(Self::Delete),
             1 => Some(Self::Put),
+            2 => Some(Self::Stub),
             _ => None,
         }
     }

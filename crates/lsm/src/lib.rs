@@ -7,7 +7,7 @@
 //! | `db` | the public API and its operations: `commit`, `read`, `background`, `install`, ... |
 //! | `write` | the write queue and its group commit leader |
 //! | `jobs` | scheduling of background work |
-//! | `version` | the set of live tables, edits to it, and the manifest |
+//! | `version` | the set of live tables and value tables, edits to it, and the manifest |
 //! | `compaction` | picking compactions, and deciding which entries they keep |
 //! | `reclaim` | estimating the garbage in tables, and reclaiming it within the free space |
 //! | `log`, `batch` | the write-ahead log (WAL) and write batches |
@@ -37,7 +37,8 @@
 //! (`db/read/views`), and then loads the last visible sequence number. It searches the active
 //! memtable, the sealed memtables, the L0 tables from newest to oldest, and then the one table in
 //! each level that can contain the key. The first version found is the newest. Within a table, it
-//! checks the Bloom filter, then the index, then one data block.
+//! checks the Bloom filter, then the index, then one data block. If it finds a stub, it reads the
+//! value from a value table in the same way (`version/lookup`).
 
 mod batch;
 mod cache;

@@ -60,7 +60,7 @@ pub(crate) use writer::{Segment, Writer};
 
 use crate::key::Sequence;
 
-const MAGIC: [u8; 8] = *b"kvlsmlog";
+pub(crate) const MAGIC: [u8; 8] = *b"kvlsmlog";
 const VERSION: u32 = 2;
 /// Length of a segment header in bytes.
 const HEADER: usize = 40;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::compaction::Discarded;
 use crate::options::LEVELS;
+use crate::version::values::{ALL_LEVELS, VALUE_LEVELS};
 
 /// Database metrics: counters since it was opened, and current gauges.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -16,6 +17,8 @@ pub struct Metrics {
     pub operations: u64,
     /// Encoded size of the batches written: keys, values and a few bytes per operation.
     pub user_bytes: u64,
+    /// Size of the keys and values that backfills and ingestions have added, without the WAL.
+    pub loaded_bytes: u64,
     /// Number of group commits, each a single write to the WAL.
     pub groups: u64,
     /// Number of WAL syncs for writes that requested one.
@@ -60,6 +63,10 @@ pub struct Metrics {
     pub edits: u64,
     /// Per-level metrics, starting with L0.
     pub levels: [LevelMetrics; LEVELS],
+    /// The same for the [value tables](crate#large-values), which are in no level.
+    pub value_tables: LevelMetrics,
+    /// Estimated bytes of overwritten, deleted and expired values in value tables.
+    pub dead_value_bytes: u64,
     /// Memory that memtables use or reserve for sorting, in bytes.
     pub memtable_bytes: u64,
     /// Number of immutable memtables waiting to be flushed.
@@ -68,12 +75,13 @@ pub struct Metrics {
     pub snapshots: u64,
     /// Number of dropped ranges that still have entries in tables.
     pub dropped_ranges: u64,
-    /// Compaction debt: bytes by which the levels exceed their targets.
+    /// Compaction debt: bytes by which the levels exceed their targets, plus the dead values in the
+    /// value tables that are due for a rewrite.
     pub debt: u64,
     /// Bytes by which compactions and dropped ranges have shrunk the tables.
     pub reclaimed_bytes: u64,
-    /// Estimated bytes of deleted and expired entries in tables, excluding dropped ranges. Updated
-    /// about once a second.
+    /// Estimated bytes of deleted and expired entries in the levels, excluding dropped ranges.
+    /// Updated about once a second.
     pub reclaimable_bytes: u64,
 }
 
@@ -94,17 +102,18 @@ pub struct LevelMetrics {
 }
 
 impl Metrics {
-    /// Returns the table bytes written per user byte. The WAL adds 1 to this.
+    /// Returns the table bytes written per byte that was written or loaded. The WAL adds up to 1.
     #[must_use]
     pub fn write_amplification(&self) -> f64 {
         let written: u64 = self.levels.iter().map(|level| level.written).sum();
-        written as f64 / self.user_bytes.max(1) as f64
+        (written + self.value_tables.written) as f64
+            / (self.user_bytes + self.loaded_bytes).max(1) as f64
     }
 
     /// Returns the total size of all tables in bytes.
     #[must_use]
     pub fn table_bytes(&self) -> u64 {
-        self.levels.iter().map(|level| level.bytes).sum()
+        self.levels.iter().map(|level| level.bytes).sum::<u64>() + self.value_tables.bytes
     }
 }
 
@@ -128,6 +137,7 @@ pub(crate) struct Counters {
     pub(crate) batches: Counter,
     pub(crate) operations: Counter,
     pub(crate) user_bytes: Counter,
+    pub(crate) loaded_bytes: Counter,
     pub(crate) groups: Counter,
     pub(crate) log_syncs: Counter,
     pub(crate) torn_bytes: Counter,
@@ -144,8 +154,8 @@ pub(crate) struct Counters {
     pub(crate) replaced: Counter,
     pub(crate) edits: Counter,
     pub(crate) reclaimed_bytes: Counter,
-    pub(crate) read: [Counter; LEVELS],
-    pub(crate) written: [Counter; LEVELS],
+    pub(crate) read: [Counter; ALL_LEVELS],
+    pub(crate) written: [Counter; ALL_LEVELS],
 }
 
 impl Counters {
@@ -163,6 +173,7 @@ impl Counters {
             batches: self.batches.get(),
             operations: self.operations.get(),
             user_bytes: self.user_bytes.get(),
+            loaded_bytes: self.loaded_bytes.get(),
             groups: self.groups.get(),
             log_syncs: self.log_syncs.get(),
             torn_bytes: self.torn_bytes.get(),
@@ -185,6 +196,10 @@ impl Counters {
             metrics.levels.iter_mut().zip(self.read.iter().zip(&self.written))
         {
             (level.read, level.written) = (read.get(), written.get());
+        }
+        for level in VALUE_LEVELS {
+            metrics.value_tables.read += self.read[level].get();
+            metrics.value_tables.written += self.written[level].get();
         }
         metrics
     }

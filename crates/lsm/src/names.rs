@@ -4,12 +4,12 @@
 //! CURRENT            names the current manifest
 //! MANIFEST-000007    lists the live tables and WAL segments
 //! 000012.log         a segment of the write-ahead log
-//! 000013.table       an SSTable
+//! 000013.table       an SSTable of the tree, or a value table
 //! SYNCED             how far the WAL and the manifest were synced
 //! PROFILES           estimates of the garbage in tables; disposable, so recovery ignores it
 //! LOCK               excludes other processes
 //! damaged/           quarantined corrupt files
-//! *.new              temporary; discarded after a crash
+//! CURRENT.new        temporary; discarded after a crash
 //! ```
 //!
 //! WAL segments, tables and manifests share one counter, and numbers are never reused.
@@ -41,8 +41,8 @@ impl FileName {
         if name == "SYNCED" {
             return Some(Self::Watermark);
         }
-        if let Some(stem) = name.strip_suffix(".new") {
-            return Self::parse(stem).map(|_| Self::Unfinished);
+        if name == "CURRENT.new" {
+            return Some(Self::Unfinished);
         }
         if let Some(number) = name.strip_prefix("MANIFEST-") {
             return parse_number(number).map(Self::Manifest);
@@ -138,6 +138,7 @@ mod tests {
             "000001.sst",
             "MANIFEST-",
             "notes.new",
+            "000001.log.new",
             "000001.log.new.txt",
             "18446744073709551615.log",
         ] {

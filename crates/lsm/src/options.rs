@@ -74,7 +74,9 @@ pub enum Compression {
 /// | `sync_interval` | 100 ms | fewer syncs; a power loss can lose more writes |
 /// | `workers` | 2 | more concurrent compactions; less CPU for reads |
 /// | `file_growth` | 1 | fewer files in a large database; compactions need more free space |
-/// | `open_tables` | None | fewer reads that open a file first; more file descriptors |
+/// | `open_tables` | 128 | fewer reads that open a file first; more file descriptors |
+/// | `min_separated_bytes` | None | faster scans; more write amplification |
+/// | `value_compression` | Lz4 | (zstd) less disk space; slower flushes and disk reads |
 ///
 /// ```
 /// use kvorum_lsm::{Durability, Options};
@@ -107,11 +109,11 @@ pub struct Options {
     /// Bloom filter bits per key, averaged over all levels; smaller levels get more. 0 disables
     /// filters. At most 20.
     pub filter_bits: u8,
-    /// Minimum target size of the base level, which L0 is compacted into. A level is added when the
-    /// base level would exceed four times this. At least 4 KiB. A good value is about
+    /// Target size of the base level, which L0 is compacted into. Up to four times this, the last
+    /// level is the base level. At least 4 KiB. A good value is about
     /// [`memtable_bytes`](Self::memtable_bytes) times [`l0_compact`](Self::l0_compact).
     pub level_base_bytes: u64,
-    /// Size ratio between adjacent levels. 2 to 100.
+    /// Largest size ratio between adjacent levels, which all have the same ratio. 2 to 100.
     pub level_multiplier: u64,
     /// Size at which a compaction starts a new output table. At least 4 KiB.
     pub target_file_bytes: u64,
@@ -123,7 +125,8 @@ pub struct Options {
     /// Number of L0 tables at which writes stall until a compaction finishes. More than
     /// [`l0_slow`](Self::l0_slow).
     pub l0_stop: usize,
-    /// Compaction debt in bytes above which writes are delayed.
+    /// Compaction debt in bytes above which writes are delayed. They are also delayed above a debt
+    /// of eight memtables or a tenth of the tables, whichever is more.
     pub debt_slow_bytes: u64,
     /// Compaction debt in bytes at which writes stall until a compaction finishes. More than
     /// [`debt_slow_bytes`](Self::debt_slow_bytes).
@@ -138,12 +141,18 @@ pub struct Options {
     /// Number of flush and compaction threads. 1 to 64.
     pub workers: usize,
     /// The tables of a level that would have over 512 grow to at most this many times
-    /// [`target_file_bytes`](Self::target_file_bytes). Above 1, thousands of small tables in the
-    /// last level are joined too. 1 to 64.
+    /// [`target_file_bytes`](Self::target_file_bytes). 1 to 64.
     pub file_growth: u64,
     /// The number of tables that keep a file descriptor between reads, or `None` for all. With a
     /// limit, a range that outlives the database fails once its files are deleted. At least 4.
     pub open_tables: Option<usize>,
+    /// The size from which new values go to [value tables](crate#large-values), or `None` to keep
+    /// them with their keys. At least 64 bytes; 2 KiB is a good choice. Versions of this crate up
+    /// to 0.1.3 cannot open a database that has value tables.
+    pub min_separated_bytes: Option<usize>,
+    /// Compression for value tables. Those of short-lived values use
+    /// [`compression`](Self::compression).
+    pub value_compression: Compression,
 }
 
 impl Default for Options {
@@ -171,7 +180,9 @@ impl Default for Options {
             sync_interval: Duration::from_millis(100),
             workers: 2,
             file_growth: 1,
-            open_tables: None,
+            open_tables: Some(128),
+            min_separated_bytes: None,
+            value_compression: Compression::Lz4,
         }
     }
 }
@@ -218,6 +229,8 @@ setters! {
     workers: usize,
     file_growth: u64,
     open_tables: Option<usize>,
+    min_separated_bytes: Option<usize>,
+    value_compression: Compression,
 }
 
 impl Options {
@@ -257,6 +270,11 @@ impl Options {
             ("workers", (1..=64).contains(&self.workers), "be from 1 to 64"),
             ("file_growth", (1..=64).contains(&self.file_growth), "be from 1 to 64"),
             ("open_tables", self.open_tables.is_none_or(|limit| limit >= 4), "be at least 4"),
+            (
+                "min_separated_bytes",
+                self.min_separated_bytes.is_none_or(|bytes| bytes >= 64),
+                "be at least 64",
+            ),
         ];
         match checks.iter().find(|(_, holds, _)| !holds) {
             Some((name, _, must)) => Err(Error::Option { name, must }),

@@ -5,6 +5,8 @@
 //! L0 holds flushed tables, newest first, and these may overlap. In every other level, tables are
 //! sorted and have disjoint user key ranges, so all of a level's versions of a key are in one
 //! table. They are older than its versions in the levels above.
+//!
+//! These levels are the *tree*. Large values may be outside it, in [`values`].
 
 use std::sync::Arc;
 
@@ -15,13 +17,19 @@ use crate::table::head;
 pub(crate) mod dropped;
 pub(crate) mod edit;
 pub(crate) mod file;
+mod lookup;
 pub(crate) mod manifest;
+mod stub;
 #[cfg(test)]
 mod tests;
+pub(crate) mod values;
 
 pub(crate) use dropped::Dropped;
 pub(crate) use edit::Edit;
 pub(crate) use file::{File, FileMeta, SampledEntry, TableEnv, TableSample};
+pub(crate) use lookup::Need;
+pub(crate) use stub::Stub;
+use values::{VALUE_LEVELS, ValueTables};
 
 /// Tables of one level.
 pub(crate) type Level = Arc<[Arc<File>]>;
@@ -32,6 +40,8 @@ pub(crate) struct Version {
     pub(crate) levels: [Level; LEVELS],
     /// The first bytes of each table's last key, by level. Searching these touches few tables.
     ends: [Arc<[u64]>; LEVELS],
+    /// The value tables, for each of [`VALUE_LEVELS`].
+    values: [ValueTables; 2],
     pub(crate) dropped: Arc<[Dropped]>,
     /// WAL segments with lower numbers have been flushed to tables.
     pub(crate) log_number: u64,
@@ -45,6 +55,7 @@ impl Version {
         Self {
             levels: std::array::from_fn(|_| Level::from([])),
             ends: Default::default(),
+            values: Default::default(),
             dropped: Arc::from([]),
             log_number: 0,
             flushed: 0,
@@ -65,7 +76,8 @@ impl Version {
             return Err("an edit lowers the WAL number or the flushed sequence number");
         }
         let mut next = Self { log_number: edit.log_number, flushed: edit.flushed, ..self.clone() };
-        for (level, now) in next.levels.iter_mut().enumerate() {
+        for level in (0..LEVELS).chain(VALUE_LEVELS) {
+            let now = self.level(level);
             let removed: Vec<u64> = edit
                 .removed
                 .iter()
@@ -82,6 +94,10 @@ impl Version {
                 return Err("an edit removes a table that is not in the version");
             }
             files.extend(added.map(|(_, meta)| file(meta)));
+            if level >= LEVELS {
+                next.values[level - LEVELS] = ValueTables::new(files);
+                continue;
+            }
             if level == 0 {
                 files.sort_by_key(|file| std::cmp::Reverse((file.meta.newest, file.meta.number)));
             } else {
@@ -91,7 +107,7 @@ impl Version {
                 }
             }
             next.ends[level] = files.iter().map(|file| head(file.meta.last())).collect();
-            *now = files.into();
+            next.levels[level] = files.into();
         }
         if let Some(dropped) = &edit.dropped {
             next.dropped = dropped.as_slice().into();
@@ -107,12 +123,39 @@ impl Version {
     /// Returns the edit that builds this version from an empty one.
     pub(crate) fn whole(&self, next_file: u64) -> Edit {
         let mut edit = self.edit(next_file);
-        edit.added = self.files().map(|(level, file)| (level, file.meta.clone())).collect();
+        edit.added = self.all_files().map(|(level, file)| (level, file.meta.clone())).collect();
         edit.dropped = Some(self.dropped.to_vec());
         edit
     }
 
-    /// Iterates over all tables with their levels.
+    /// Returns the tables of a level of the tree, or of one of [`VALUE_LEVELS`].
+    pub(crate) fn level(&self, level: usize) -> &Level {
+        self.levels.get(level).unwrap_or_else(|| &self.values[level - LEVELS].files)
+    }
+
+    /// Iterates over the tables of the tree and the value tables, with their levels.
+    pub(crate) fn all_files(&self) -> impl Iterator<Item = (usize, &Arc<File>)> {
+        self.files().chain(self.value_files())
+    }
+
+    /// Iterates over the value tables with their levels.
+    pub(crate) fn value_files(&self) -> impl Iterator<Item = (usize, &Arc<File>)> {
+        VALUE_LEVELS
+            .into_iter()
+            .flat_map(|level| self.level(level).iter().map(move |file| (level, file)))
+    }
+
+    /// Returns the total size of the value tables in bytes.
+    pub(crate) fn value_bytes(&self) -> u64 {
+        self.values.iter().map(|tables| tables.bytes).sum()
+    }
+
+    /// Returns the total size of all tables in bytes.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.files().map(|(_, file)| file.meta.size).sum::<u64>() + self.value_bytes()
+    }
+
+    /// Iterates over the tables of the tree with their levels.
     pub(crate) fn files(&self) -> impl Iterator<Item = (usize, &Arc<File>)> {
         self.levels
             .iter()
@@ -153,7 +196,8 @@ impl Version {
         (file.meta.first() <= key).then_some(&**file)
     }
 
-    /// Returns the dropped ranges that may still cover entries in a table.
+    /// Returns the dropped ranges that may still cover entries in the tree. A value without its
+    /// stub is dead, so value tables need no such range.
     pub(crate) fn dropped_in_use(&self) -> Vec<Dropped> {
         let hides = |range: &&Dropped| self.files().any(|(_, file)| hides(range, &file.meta));
         self.dropped.iter().filter(hides).cloned().collect()

@@ -43,6 +43,11 @@ pub struct NodeDisk {
     pub free_bytes: Option<u64>,
     /// The part of the free space that writes may not use.
     pub kept_free_bytes: Option<u64>,
+    /// The bytes of the parts that are in value tables; `None` unless the engine is `lsm`.
+    pub value_table_bytes: Option<u64>,
+    /// The bytes that the store has written for each byte submitted since the node started; `None`
+    /// unless the engine is `lsm`.
+    pub write_amplification: Option<f64>,
 }
 
 /// Bytes on disk, estimated from a sample. Keyspaces have only the first four.

@@ -218,6 +218,8 @@ pub(crate) fn disk() -> v1::DiskResponse {
         keyspaces: [("db0".into(), parts(11))].into(),
         free_bytes: Some(8),
         kept_free_bytes: Some(9),
+        value_table_bytes: Some(14),
+        write_amplification: Some(1.5),
     };
     v1::DiskResponse {
         answered_by: "n1".into(),

@@ -508,7 +508,9 @@ fn draw_engine(random: &mut Random) -> Options {
     let mut one_of = |sizes: &[usize]| sizes[random.index(sizes.len())];
     let l0_compact = one_of(&[1, 2, 4]);
     let l0_slow = l0_compact + one_of(&[0, 2, 8]);
+    // With a limit, a hash with a random seed would choose the files that are opened again.
     let options = Options::default()
+        .open_tables(None)
         .memtable_bytes(memtable_bytes)
         .memtables(one_of(&[2, 3]))
         .cache_bytes(one_of(&[0, 4 << 10, 64 << 10]))

@@ -28,8 +28,9 @@ struct Dataset {
     value_bytes: usize,
 }
 
-const DATASETS: [Dataset; 2] = [
+const DATASETS: [Dataset; 3] = [
     Dataset { keyspace: "large", records: 2.5e6, value_bytes: 2000 },
+    Dataset { keyspace: "pages", records: 555e3, value_bytes: 9000 },
     Dataset { keyspace: "db0", records: 10e6, value_bytes: 20 },
 ];
 

@@ -9,9 +9,14 @@ use fjall::config::{
     BlockSizePolicy, BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry,
     RestartIntervalPolicy,
 };
-use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode,
+};
 
-use super::{BLOCK_BYTES, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, WORKERS};
+use super::{
+    BLOCK_BYTES, DEAD_SHARE, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, SEPARATED_BYTES,
+    WORKERS,
+};
 
 pub(super) struct Fjall {
     database: Database,
@@ -28,6 +33,11 @@ impl Fjall {
             .with_l0_threshold(L0_TABLES as u8)
             // The first level's size is this times the threshold.
             .with_table_target_size(memory.buffer_bytes);
+        let separation = KvSeparationOptions::default()
+            .separation_threshold(SEPARATED_BYTES)
+            .file_target_size(memory.buffer_bytes)
+            .staleness_threshold(DEAD_SHARE)
+            .compression(CompressionType::Lz4);
         let options = || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(memory.buffer_bytes)
@@ -41,6 +51,7 @@ impl Fjall {
                 ]))
                 .filter_policy(FilterPolicy::all(filter))
                 .compaction_strategy(Arc::new(levels))
+                .with_kv_separation(memory.separates_values.then_some(separation))
         };
         let keyspace = database.keyspace("data", options)?;
         Ok(Self { database, keyspace })

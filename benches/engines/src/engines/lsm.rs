@@ -5,7 +5,10 @@ use std::path::Path;
 use anyhow::Result;
 use kvorum_lsm::{Batch, Compression, Db, Options};
 
-use super::{BLOCK_BYTES, BUFFERS, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, WORKERS};
+use super::{
+    BLOCK_BYTES, BUFFERS, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, SEPARATED_BYTES,
+    WORKERS,
+};
 
 pub(super) struct Lsm(Db);
 
@@ -23,6 +26,7 @@ impl Lsm {
             .compression(Compression::Lz4)
             .bottom_compression(Compression::Lz4)
             .uncompressed_levels(2)
+            .min_separated_bytes(memory.separates_values.then_some(SEPARATED_BYTES as usize))
             .workers(WORKERS);
         Ok(Self(Db::open(dir, options)?))
     }

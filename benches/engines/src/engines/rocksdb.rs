@@ -9,7 +9,10 @@ use rocksdb::{
     Options, ReadOptions, WriteOptions,
 };
 
-use super::{BLOCK_BYTES, BUFFERS, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, WORKERS};
+use super::{
+    BLOCK_BYTES, BUFFERS, DEAD_SHARE, Durability, Engine, FILTER_BITS, L0_TABLES, Memory,
+    SEPARATED_BYTES, WORKERS,
+};
 
 /// RocksDB's default.
 const LEVELS: usize = 7;
@@ -51,13 +54,23 @@ fn options(memory: Memory) -> Options {
     compression[..2].fill(DBCompressionType::None);
     options.set_compression_per_level(&compression);
     options.set_bottommost_compression_type(DBCompressionType::Lz4);
-    options.set_block_based_table_factory(&tables(memory));
+    let cache = Cache::new_hyper_clock_cache(memory.cache_bytes as usize, 0);
+    options.set_block_based_table_factory(&tables(&cache));
+    if memory.separates_values {
+        options.set_enable_blob_files(true);
+        options.set_min_blob_size(SEPARATED_BYTES.into());
+        options.set_blob_file_size(memory.buffer_bytes);
+        options.set_blob_compression_type(DBCompressionType::Lz4);
+        options.set_enable_blob_gc(true);
+        options.set_blob_gc_force_threshold(DEAD_SHARE.into());
+        options.set_blob_cache(&cache);
+    }
     options
 }
 
-fn tables(memory: Memory) -> BlockBasedOptions {
+fn tables(cache: &Cache) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
-    tables.set_block_cache(&Cache::new_hyper_clock_cache(memory.cache_bytes as usize, 0));
+    tables.set_block_cache(cache);
     tables.set_block_size(BLOCK_BYTES as usize);
     tables.set_bloom_filter(FILTER_BITS.into(), false);
     // Otherwise they would use unbounded memory outside the cache. Pinning avoids the cache lookup.

@@ -8,7 +8,7 @@ use anyhow::Result;
 use hdrhistogram::Histogram;
 
 use super::{BETWEEN_LOOKS, Phase, Setting, settle};
-use crate::data::{self, Random, VALUE};
+use crate::data::{self, Random};
 use crate::engines::{Durability, Engine};
 use crate::figures::{MAX, P50, P99, P999, PUTS, READS_PER_SECOND, Workload};
 use crate::measured::{Checks, Measured};
@@ -119,7 +119,7 @@ fn read(
 ) -> Result<(Histogram<u64>, Checks)> {
     let mut latencies = Histogram::new_with_bounds(1, 600_000_000_000, 3)?;
     let (mut checks, mut random) = (Checks::default(), Random::new(2));
-    let mut copy = [0; VALUE];
+    let mut copy = vec![0; data::value_bytes()];
     loop {
         let number = random.below(versions.done.len() as u64);
         let key = data::key(number);
@@ -129,7 +129,7 @@ fn read(
         engine.get(&key, &mut |found| {
             length = found.map(<[u8]>::len);
             if let Some(found) = found {
-                let same = found.len().min(VALUE);
+                let same = found.len().min(data::value_bytes());
                 copy[..same].copy_from_slice(&found[..same]);
             }
         })?;

@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::Result;
 
 use super::{Phase, Setting, put_all, settle};
-use crate::data::{self, PAIR};
+use crate::data;
 use crate::engines::Durability;
 use crate::figures::{DEVICE, DISK, OPS, Workload};
 use crate::measured::{Checks, Measured};
@@ -33,8 +33,12 @@ pub(super) fn overwrite(setting: Setting<'_>) -> Result<Measured> {
     process::sync_files(dir)?;
     let operations: u64 = done.iter().sum();
     let figures = [
-        (DISK, process::disk_bytes(dir)? as f64 / (done[0] * PAIR) as f64),
-        (DEVICE, (process::written_bytes()? - written_before) as f64 / (operations * PAIR) as f64),
+        (DISK, process::disk_bytes(dir)? as f64 / (done[0] * sizes.pair()) as f64),
+        (
+            DEVICE,
+            (process::written_bytes()? - written_before) as f64
+                / (operations * sizes.pair()) as f64,
+        ),
         (OPS, operations as f64 / taken.seconds),
     ];
     let mut measured = taken.measured(Workload::Overwrite, operations, &figures)?;

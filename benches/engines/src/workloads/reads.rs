@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(faults(|rows| rows.truncate(7)), (0, 3));
         assert_eq!(faults(|rows| rows[4].1[100] ^= 1), (1, 0));
         assert_eq!(faults(|rows| rows.swap(2, 3)), (2, 0));
-        assert_eq!(faults(|rows| rows.push(rows[0])), (1, 0));
+        assert_eq!(faults(|rows| rows.push(rows[0].clone())), (1, 0));
         // All later entries are shifted.
         assert_eq!(
             faults(|rows| {

@@ -109,7 +109,9 @@ Columns:
   HINTS     writes that the node holds for other nodes
   RESERVE   allocated for the write-ahead log, and not in use
   OTHER     metadata, quarantined files, and copies that are set aside
-  ROOM      free space that is left until the node rejects writes")]
+  ROOM      free space that is left until the node rejects writes
+  VALUE-TABLES  the part of TOTAL that holds large values, live or not
+  WRITE-AMP     bytes written to disk for each byte stored, since the start")]
 pub(crate) struct DiskArgs {
     /// Show only this node
     pub(crate) node: Option<String>,

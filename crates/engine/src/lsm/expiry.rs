@@ -5,19 +5,28 @@
 //! the cell takes a few bytes, still sorts above every older version, and keeps its expiry time.
 //! Wall clocks differ, so a value is dropped only once every clock within the allowed drift agrees
 //! that it has expired.
+//!
+//! The filter also tells the store which records may go to value tables, and which die soon.
 
 use bytes::Bytes;
+use kvorum_journal::ENTRY_PREFIX;
 use kvorum_lsm::{CompactionFilter, Decision, Hint};
 use kvorum_record::{RECORD_OVERHEAD, Record};
 
+use super::MIN_SEPARATED_BYTES;
 use crate::Expiry;
+
+/// A large value that expires within this time is short-lived.
+const SHORT_LIFE_MS: u64 = 3600 * 1000;
+/// The header of a strong record, or a list of retryable writes, usually ends within this size.
+const LONG_HEADER_BYTES: usize = 1 << 10;
 
 impl CompactionFilter for Expiry {
     fn decide(&self, _key: &[u8], value: &[u8]) -> Decision {
         stripped(value, self).map_or(Decision::Keep, Decision::Replace)
     }
 
-    fn hint(&self, _key: &[u8], stored: &[u8]) -> Hint {
+    fn hint(&self, key: &[u8], stored: &[u8]) -> Hint {
         let Some(record) = outline(stored) else { return Hint::default() };
         let cut_off = stored.len() - record.as_bytes().len();
         // Of several siblings, report the last expiry: by then all of these bytes are removable.
@@ -32,10 +41,38 @@ impl CompactionFilter for Expiry {
             }
         }
         match last_expiry {
-            Some(at) => Hint::default().expires(at, bytes as u64),
+            Some(at) => {
+                let hint = Hint::default().expires(at, bytes as u64);
+                let is_large = stored.len() >= MIN_SEPARATED_BYTES;
+                if is_large && at <= self.now().saturating_add(SHORT_LIFE_MS) {
+                    hint.short_lived()
+                } else {
+                    hint
+                }
+            }
+            None if has_value && record.is_strong() && is_entry(key) => {
+                Hint::default().short_lived()
+            }
             None if has_value => Hint::default(),
             None => Hint::default().deletion_marker(),
         }
+    }
+
+    fn header_len(&self, _key: &[u8], stored: &[u8]) -> Option<usize> {
+        let record = outline(stored)?;
+        let mut values = record.versions().filter(|version| version.value.is_some());
+        let Some(expiring) = values.find(|version| version.expires_at_ms.is_some()) else {
+            return Some(0);
+        };
+        if record.is_strong() {
+            return Some(0);
+        }
+        // The filter would have to copy the siblings that have not expired.
+        if record.is_causal() {
+            return None;
+        }
+        // Everything before the value is a record with an empty value, and is stripped alike.
+        Some(record.as_bytes().len() - expiring.value?.len())
     }
 
     fn hint_id(&self) -> Option<&str> {
@@ -48,14 +85,22 @@ impl CompactionFilter for Expiry {
     }
 }
 
+/// Whether a stored key looks like the register of a journal's entry, which is deleted within
+/// minutes: a storage id, a partition, the prefix and a slot.
+fn is_entry(key: &[u8]) -> bool {
+    matches!(key, [_, _, _, _, _, _, ENTRY_PREFIX, _, _, _, _])
+}
+
 /// Parses a record, possibly with a truncated value. A prefix of an `lww` record is itself a valid
 /// record, so most values need not be copied.
 fn outline(stored: &[u8]) -> Option<Record> {
-    let head = &stored[..stored.len().min(RECORD_OVERHEAD)];
-    match Record::parse(Bytes::copy_from_slice(head)) {
-        Ok(record) if !record.is_causal() || head.len() == stored.len() => Some(record),
-        _ => Record::parse(Bytes::copy_from_slice(stored)).ok(),
+    for len in [RECORD_OVERHEAD, LONG_HEADER_BYTES].into_iter().filter(|len| *len < stored.len()) {
+        match Record::parse(Bytes::copy_from_slice(&stored[..len])) {
+            Ok(record) if !record.is_causal() => return Some(record),
+            _ => {}
+        }
     }
+    Record::parse(Bytes::copy_from_slice(stored)).ok()
 }
 
 /// Returns the record without its expired values, or `None` if there are none to drop.
@@ -117,7 +162,10 @@ mod tests {
         let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
         let hint = |value, at| expiry.hint(b"key", decide(value, at).0.as_bytes());
         assert_eq!(expiry.now(), NOW - GRACE);
-        assert_eq!(hint(Some(&[7; 5000]), Some(9)), Hint::default().expires(9, 5000));
+        assert_eq!(hint(Some(&[7; 5000]), Some(9)), Hint::default().expires(9, 5000).short_lived());
+        assert_eq!(hint(Some(&[7; 500]), Some(9)), Hint::default().expires(9, 500));
+        let late = NOW + SHORT_LIFE_MS;
+        assert_eq!(hint(Some(&[7; 5000]), Some(late)), Hint::default().expires(late, 5000));
         assert_eq!(hint(Some(&[7; 5000]), None), Hint::default());
         assert_eq!(hint(None, None), Hint::default().deletion_marker());
         assert_eq!(hint(None, Some(9)), Hint::default().deletion_marker());
@@ -134,7 +182,24 @@ mod tests {
             assert!(Record::parse(stored.clone().into()).unwrap().is_strong());
             assert_eq!(expiry.decide(b"key", &stored), Decision::Keep);
             assert_eq!(expiry.hint(b"key", &stored), Hint::default());
+            assert_eq!(expiry.header_len(b"key", &stored), Some(0));
+            let entry = [0, 0, 0, 1, 0, 0, ENTRY_PREFIX, 255, 255, 255, 254];
+            assert_eq!(expiry.hint(&entry, &stored), Hint::default().short_lived());
         }
+    }
+
+    #[test]
+    fn the_header_of_a_value_gets_the_decision_of_the_whole() {
+        let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
+        for expires_at_ms in [NOW - GRACE, NOW] {
+            let (record, decision) = decide(Some(&[7; 5000]), Some(expires_at_ms));
+            let stored = record.as_bytes();
+            assert_eq!(expiry.header_len(b"key", stored), Some(stored.len() - 5000));
+            assert_eq!(expiry.decide(b"key", &stored[..stored.len() - 5000]), decision);
+        }
+        let (lasting, _) = decide(Some(&[7; 5000]), None);
+        assert_eq!(expiry.header_len(b"key", lasting.as_bytes()), Some(0));
+        assert_eq!(expiry.header_len(b"key", &[9; 5000]), None);
     }
 
     #[test]

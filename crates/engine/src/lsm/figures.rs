@@ -5,6 +5,12 @@ use kvorum_lsm::{LevelMetrics, Metrics};
 use super::hot::HotMetrics;
 use crate::{Figure, Unit};
 
+/// The bytes written to the log and to tables for each byte that was submitted or backfilled.
+pub(super) fn write_amplification(lsm: &Metrics) -> f64 {
+    let logged_share = lsm.user_bytes as f64 / (lsm.user_bytes + lsm.loaded_bytes).max(1) as f64;
+    logged_share + lsm.write_amplification()
+}
+
 pub(super) fn figures(lsm: &Metrics, hot: HotMetrics) -> Vec<Figure> {
     let (counter, gauge) = (Figure::counter, Figure::gauge);
     let by_level = |figure: Figure, number: fn(&LevelMetrics) -> u64| {
@@ -40,6 +46,27 @@ pub(super) fn figures(lsm: &Metrics, hot: HotMetrics) -> Vec<Figure> {
             .with_unit(Unit::Bytes),
             |level| level.written,
         ),
+        gauge("kvorum_lsm_value_tables", "Number of value tables", lsm.value_tables.tables),
+        gauge("kvorum_lsm_value", "Total size of the value tables", lsm.value_tables.bytes)
+            .with_unit(Unit::Bytes),
+        gauge(
+            "kvorum_lsm_value_dead",
+            "Estimated bytes of overwritten, deleted and expired values in value tables",
+            lsm.dead_value_bytes,
+        )
+        .with_unit(Unit::Bytes),
+        counter(
+            "kvorum_lsm_value_written",
+            "Bytes written to value tables by flushes, backfills and rewrites",
+            lsm.value_tables.written,
+        )
+        .with_unit(Unit::Bytes),
+        gauge(
+            "kvorum_lsm_write_amplification",
+            "Bytes written to the log and to tables for each byte submitted since the start",
+            0,
+        )
+        .with_value(write_amplification(lsm)),
         counter("kvorum_lsm_batches", "Batches written to the write-ahead log", lsm.batches),
         counter(
             "kvorum_lsm_operations",

@@ -21,12 +21,18 @@ pub fn text(usage: &DiskUsage) -> String {
         ("RESERVE", Align::Right),
         ("OTHER", Align::Right),
         ("ROOM", Align::Right),
+        ("VALUE-TABLES", Align::Right),
+        ("WRITE-AMP", Align::Right),
     ]);
     for disk in &usage.nodes {
         let mut cells = vec![escaped(&disk.node), size(disk.parts.total())];
         cells.extend(disk.parts.by_name().map(|(_, bytes)| size(bytes)));
         let room = disk.free_bytes.zip(disk.kept_free_bytes);
         cells.push(room.map_or(ABSENT.to_owned(), |(free, kept)| size(free.saturating_sub(kept))));
+        cells.push(disk.value_table_bytes.map_or(ABSENT.to_owned(), size));
+        cells.push(
+            disk.write_amplification.map_or(ABSENT.to_owned(), |factor| format!("{factor:.1}")),
+        );
         let columns = cells.len();
         table.row(cells.into_iter().map(Cell::from).collect::<Vec<_>>());
 

@@ -46,6 +46,7 @@ struct Input {
     memtable: u8,
     cached: bool,
     filtered: bool,
+    separated: bool,
     operations: Vec<Operation>,
 }
 
@@ -214,6 +215,7 @@ libfuzzer_sys::fuzz_target!(|input: Input| {
         .memtable_bytes(memtable_bytes)
         .cache_bytes(if input.cached { 64 << 10 } else { 0 })
         .filter_bits(if input.filtered { 10 } else { 0 })
+        .min_separated_bytes(input.separated.then_some(64))
         .block_bytes(256)
         .restart_interval(3)
         .level_base_bytes(4 << 10)

@@ -1,6 +1,8 @@
 //! Tracks the key ranges and levels under compaction, so that concurrent compactions never overlap.
 
 use super::pick::Pick;
+use crate::options::LEVELS;
+use crate::version::File;
 
 /// The ranges that running compactions read from and write to.
 #[derive(Default)]
@@ -14,6 +16,8 @@ struct Reserved {
     levels: [usize; 2],
     first: Box<[u8]>,
     last: Box<[u8]>,
+    /// The numbers of the inputs, if they are value tables. Those only conflict with themselves.
+    value_tables: Vec<u64>,
     /// The most that the compaction writes.
     bytes: u64,
 }
@@ -30,11 +34,23 @@ impl Busy {
         })
     }
 
+    /// Returns whether a running compaction conflicts with the rewrite of one table.
+    pub(crate) fn blocks(&self, level: usize, file: &File) -> bool {
+        if level < LEVELS {
+            return self.conflicts([level; 2], file.meta.first(), file.meta.last());
+        }
+        self.ranges.iter().any(|reserved| reserved.value_tables.contains(&file.meta.number))
+    }
+
     /// Reserves the range of a compaction and returns the reservation id.
     pub(crate) fn reserve(&mut self, pick: &Pick) -> u64 {
         let (first, last) = pick.key_range();
         debug_assert!(
-            !self.conflicts([pick.level, pick.output], first, last),
+            if pick.level < LEVELS {
+                !self.conflicts([pick.level, pick.output], first, last)
+            } else {
+                !pick.inputs.iter().any(|file| self.blocks(pick.level, file))
+            },
             "a picked compaction must not conflict with a running one"
         );
         self.reserve_together(pick)
@@ -44,12 +60,14 @@ impl Busy {
     /// other.
     pub(crate) fn reserve_together(&mut self, pick: &Pick) -> u64 {
         let (levels, (first, last)) = ([pick.level, pick.output], pick.key_range());
+        let value_tables = pick.inputs.iter().filter(|_| pick.level >= LEVELS);
         self.last += 1;
         self.ranges.push(Reserved {
             id: self.last,
             levels,
             first: first.into(),
             last: last.into(),
+            value_tables: value_tables.map(|file| file.meta.number).collect(),
             bytes: pick.scratch(),
         });
         self.last

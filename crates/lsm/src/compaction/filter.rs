@@ -18,6 +18,17 @@ pub trait CompactionFilter: Send + Sync + 'static {
         Hint::default()
     }
 
+    /// Returns the length of a value's *header*, if the value may go to a
+    /// [value table](crate#large-values). Compactions then pass only the header to
+    /// [`decide`](Self::decide) and [`hint`](Self::hint), and the decision applies to the whole
+    /// value. With an empty header, they keep the value without asking.
+    ///
+    /// With `None`, the default, the filter needs the whole value, which therefore stays with its
+    /// key.
+    fn header_len(&self, _key: &[u8], _value: &[u8]) -> Option<usize> {
+        None
+    }
+
     /// Names the behaviour of [`hint`](Self::hint), so that the database can save its summary of
     /// the hints. Change the name whenever a stored entry would get another hint. With `None`, the
     /// default, every table is sampled again after each open.
@@ -35,6 +46,7 @@ pub trait CompactionFilter: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hint {
     pub(crate) is_marker: bool,
+    pub(crate) is_short_lived: bool,
     /// When how many bytes become removable.
     pub(crate) expiry: Option<(u64, u64)>,
 }
@@ -45,6 +57,14 @@ impl Hint {
     #[must_use]
     pub fn deletion_marker(self) -> Self {
         Self { is_marker: true, ..self }
+    }
+
+    /// States that the value will soon be deleted or expire, along with those written at about the
+    /// same time. Such values get [value tables](crate#large-values) of their own, from 256 bytes
+    /// on.
+    #[must_use]
+    pub fn short_lived(self) -> Self {
+        Self { is_short_lived: true, ..self }
     }
 
     /// States that the filter removes `bytes` of the entry once [`CompactionFilter::now`] reaches

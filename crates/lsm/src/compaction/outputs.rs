@@ -1,5 +1,5 @@
-//! Writes the output of a compaction to new tables. A new table starts when the current one reaches
-//! the target size or overlaps too much of the level below. All versions of a key stay in one
+//! Writes the output of a compaction to new tables. A new table starts when the current one has
+//! about the target size or overlaps too much of the level below. All versions of a key stay in one
 //! table.
 
 use std::sync::Arc;
@@ -19,6 +19,13 @@ pub(crate) struct SplitLimits<'a> {
     pub(crate) overlap: u64,
     /// The id of the latest dropped range that has been applied to the output.
     pub(crate) cleaned: u64,
+}
+
+impl SplitLimits<'_> {
+    /// Splits by size alone.
+    pub(crate) fn by_size(table_bytes: u64) -> Self {
+        Self { table_bytes, below: &[], overlap: u64::MAX, cleaned: 0 }
+    }
 }
 
 /// Writes a sequence of output tables.
@@ -53,13 +60,24 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
     pub(crate) fn add(&mut self, internal: &[u8], value: &[u8]) -> Result<()> {
         let (user_key, _) = key::split(internal);
         if self.last != user_key {
+            let passed_before = self.passed;
             while let Some(file) =
                 self.splits.below.get(self.passed).filter(|file| file.meta.last() < user_key)
             {
                 self.overlapped += file.meta.size;
                 self.passed += 1;
             }
-            let full = |table: &TableBuilder| table.size() >= self.splits.table_bytes;
+            // A table below that overlaps two output tables would be rewritten for each of them.
+            // So end where one below ends, within half of the target size.
+            let target = self.splits.table_bytes;
+            let limit = if self.passed == self.splits.below.len() {
+                target
+            } else if self.passed > passed_before {
+                target / 2
+            } else {
+                target.saturating_add(target / 2)
+            };
+            let full = |table: &TableBuilder| table.size() >= limit;
             if self.current.as_ref().is_some_and(|(_, table)| full(table))
                 || self.overlapped > self.splits.overlap
             {

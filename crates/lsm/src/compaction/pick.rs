@@ -13,10 +13,7 @@
 //! - L0 tables that are tiny compared with the base level are merged with each other instead.
 //! - A compaction whose output may not fit on the disk is split into smaller ones.
 //! - When no other compaction is due, tables with entries in a dropped range are rewritten in
-//!   place, and tables whose entries are much smaller than those below are pushed down, since they
-//!   may overwrite large values. If that reclaims little, it is not retried for a while.
-//! - Below L0, such tables even go first, unless L0 is close to stalling writes. Their overlap
-//!   ratio is the worst, so a database that is never idle would otherwise keep deleted values.
+//!   place, and small tables in the last level are joined.
 
 use std::sync::Arc;
 
@@ -29,8 +26,6 @@ use crate::version::{File, Version, hides};
 pub(crate) struct Limits {
     /// Number of L0 tables that triggers a compaction.
     pub(crate) flushed_tables: usize,
-    /// Number of L0 tables from which reclaiming space has to wait.
-    pub(crate) crowded_tables: usize,
     /// Target size of each level.
     pub(crate) targets: LevelTargets,
     /// The least size that a target has.
@@ -39,10 +34,6 @@ pub(crate) struct Limits {
     pub(crate) base: usize,
     /// Target table size in each level.
     pub(crate) table_bytes: [u64; LEVELS],
-    /// Whether to look for compactions that only reclaim space.
-    pub(crate) shrinks: bool,
-    /// Whether small tables in the last level are joined.
-    pub(crate) joins: bool,
     /// The disk space that a compaction may use.
     pub(crate) room: u64,
 }
@@ -58,13 +49,10 @@ impl Limits {
         let base = targets.base.min(used);
         Self {
             flushed_tables,
-            crowded_tables: options.l0_slow.midpoint(options.l0_stop),
             targets,
             smallest_target: options.level_base_bytes,
             base,
             table_bytes,
-            shrinks: true,
-            joins: options.file_growth > 1,
             room: u64::MAX,
         }
     }
@@ -80,11 +68,6 @@ impl Limits {
         // Less would rewrite the base level repeatedly. Taking all of L0 could exhaust the free
         // disk space.
         64 * self.table_bytes[0]
-    }
-
-    /// Maximum memory for the inputs of one L0 compaction, which holds an entry of each table.
-    fn memory(&self) -> u64 {
-        (2 * self.table_bytes[0]).max(8 << 20)
     }
 }
 
@@ -112,8 +95,6 @@ pub(crate) struct Pick {
     pub(crate) next: Vec<Arc<File>>,
     /// Tables one level below `output` that overlap `inputs` or `next`, in key order.
     pub(crate) grandparents: Vec<Arc<File>>,
-    /// Whether the only purpose is to reclaim space.
-    pub(crate) reclaims_space: bool,
     /// Whether each output table may overlap only one of `grandparents`.
     pub(crate) splits_finely: bool,
     /// The output size at which the compaction is abandoned, if its worst case does not fit.
@@ -158,25 +139,13 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
         (0..LEVELS - 1).map(|level| (score(version, limits, level), level)).collect();
     levels.retain(|(score, _)| *score >= 1.0);
     levels.sort_by(|a, b| b.0.total_cmp(&a.0));
-    if limits.shrinks && !levels.is_empty() && version.levels[0].len() < limits.crowded_tables {
-        let is_worthwhile = |pick: &Pick| {
-            size(&pick.next) > limits.table_bytes[pick.output] && pick.scratch() <= limits.room
-        };
-        if let Some(pick) = shrinking_tables(version, limits, busy).find(is_worthwhile) {
-            return Some(Pick { reclaims_space: true, ..pick });
-        }
-    }
     let chosen = levels.iter().find_map(|(_, level)| match level {
         0 => pick_tiny(version, limits, busy).or_else(|| pick_flushed(version, limits, busy)),
         level => pick_cheapest(version, limits, busy, *level),
     });
     let chosen =
         chosen.or_else(|| hidden(version, busy).find(|pick| pick.scratch() <= limits.room));
-    chosen.or_else(|| pick_small(version, limits, busy)).or_else(|| {
-        let pick = limits.shrinks.then(|| pick_shrinking(version, limits, busy)).flatten();
-        let pick = pick.filter(|pick| pick.scratch() <= limits.room && !pick.splits_finely);
-        pick.map(|pick| Pick { reclaims_space: true, ..pick })
-    })
+    chosen.or_else(|| pick_small(version, limits, busy))
 }
 
 /// Returns the compaction score of a level. A score of 1 or more means that a compaction is due.
@@ -206,11 +175,8 @@ pub(crate) fn debt(version: &Version, limits: &Limits) -> u64 {
 /// level.
 fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let mut bytes = 0;
-    let mut memory = 0;
     let oldest = version.levels[0].iter().rev().take_while(|file| {
-        memory += file.meta.size / file.meta.entries.max(1);
-        let fits =
-            bytes == 0 || bytes + file.meta.size <= limits.batch() && memory <= limits.memory();
+        let fits = bytes == 0 || bytes + file.meta.size <= limits.batch();
         bytes += file.meta.size;
         fits
     });
@@ -243,32 +209,48 @@ fn pick_tiny(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     (is_tiny && files.len() > 1 && may_run).then_some(pick)
 }
 
-/// Joins neighbours in the last level, if it has many more tables than its size needs. Sequential
-/// writes and backfills put tables there that no other compaction reads.
+/// Joins small neighbours in the last level. Sequential writes and backfills put tables there that
+/// no other compaction reads.
 fn pick_small(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
+    let runs = small_runs(&version.levels[LAST_LEVEL], limits.table_bytes[LAST_LEVEL]);
+    runs.into_iter().map(|run| join(LAST_LEVEL, run)).find(|pick| {
+        let (first, last) = pick.key_range();
+        pick.scratch() <= limits.room && !busy.conflicts([LAST_LEVEL; 2], first, last)
+    })
+}
+
+/// Returns the runs of neighbours that are worth joining, because their level has many more tables
+/// than its size needs.
+pub(super) fn small_runs(files: &[Arc<File>], table_bytes: u64) -> Vec<&[Arc<File>]> {
     const MIN_JOINED: usize = 4;
-    let files = &version.levels[LAST_LEVEL];
-    let table_bytes = limits.table_bytes[LAST_LEVEL];
-    let needed = TABLES_PER_LEVEL.max(limits.targets.bytes[LAST_LEVEL] / table_bytes);
-    if !limits.joins || files.len() as u64 <= 4 * needed {
-        return None;
-    }
+    /// A table is tiny if this many fit into one. A level may have as many of them.
+    const TINY: u64 = 64;
+    let needed = TABLES_PER_LEVEL.max(size(files) / table_bytes);
+    let tiny_bytes = table_bytes / TINY;
+    // Joining only the tiny ones keeps a growing table from being rewritten for every few of them.
+    let largest = if files.len() as u64 > 4 * needed {
+        table_bytes
+    } else if files.iter().filter(|file| file.meta.size <= tiny_bytes).count() as u64 > TINY {
+        tiny_bytes
+    } else {
+        return Vec::new();
+    };
     let mut bytes = 0;
     let runs = files.chunk_by(|file, next| {
         bytes += file.meta.size;
-        let fits = bytes + next.meta.size <= table_bytes;
+        let fits =
+            file.meta.size.max(next.meta.size) <= largest && bytes + next.meta.size <= table_bytes;
         if !fits {
             bytes = 0;
         }
         fits
     });
-    let join =
-        |run: &[Arc<File>]| Pick { inputs: run.to_vec(), ..rewrite(LAST_LEVEL, run[0].clone()) };
-    let mut picks = runs.filter(|run| run.len() >= MIN_JOINED).map(join);
-    picks.find(|pick| {
-        let (first, last) = pick.key_range();
-        pick.scratch() <= limits.room && !busy.conflicts([LAST_LEVEL; 2], first, last)
-    })
+    runs.filter(|run| run.len() >= MIN_JOINED).collect()
+}
+
+/// Builds a compaction that rewrites neighbours together, within their level.
+pub(super) fn join(level: usize, files: &[Arc<File>]) -> Pick {
+    Pick { inputs: files.to_vec(), ..rewrite(level, files[0].clone()) }
 }
 
 /// Picks the table with the smallest overlap ratio.
@@ -336,42 +318,6 @@ pub(crate) fn hidden(version: &Version, busy: &Busy) -> impl Iterator<Item = Pic
     version.files().filter(wanted).map(|(level, file)| rewrite(level, file.clone()))
 }
 
-/// Picks tables that are likely to reclaim much space when merged with the level below.
-fn pick_shrinking(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
-    let flushed = || shrinks(version, 0, &version.levels[0]);
-    let flushed = flushed().then(|| pick_flushed(version, limits, busy)).flatten();
-    flushed.or_else(|| shrinking_tables(version, limits, busy).next())
-}
-
-/// Yields such a compaction for each table below L0 that qualifies.
-fn shrinking_tables(version: &Version, limits: &Limits, busy: &Busy) -> impl Iterator<Item = Pick> {
-    let tables = (1..LAST_LEVEL).flat_map(|level| {
-        version.levels[level].iter().map(move |file| (level, std::slice::from_ref(file)))
-    });
-    tables.filter(|(level, files)| shrinks(version, *level, files)).filter_map(|(level, files)| {
-        downward(version, limits, busy, level, level + 1, files.to_vec())
-    })
-}
-
-/// Estimates whether `files` are mostly tombstones for the next level that overlaps them. Their
-/// entries must be at most half as large on average, and at least a quarter as many.
-fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
-    let sum = |files: &mut dyn Iterator<Item = &Arc<File>>| {
-        files.fold((0, 0), |(size, entries), file| {
-            (size + file.meta.size, entries + file.meta.entries)
-        })
-    };
-    let Some((first, last)) = key_range(files.iter()) else { return false };
-    let below = (level + 1..LEVELS).map(|below| sum(&mut version.overlapping(below, first, last)));
-    let Some((size_below, entries_below)) = below.into_iter().find(|it| it.1 > 0) else {
-        return false;
-    };
-    let (size, entries) = sum(&mut files.iter());
-    let replaced = entries as f64 / entries_below as f64;
-    size as f64 / entries.max(1) as f64 <= size_below as f64 / entries_below as f64 / 2.0
-        && replaced >= 0.25
-}
-
 /// Builds a compaction that rewrites one table within its level.
 pub(crate) fn rewrite(level: usize, file: Arc<File>) -> Pick {
     let (action, inputs, next, grandparents) = (Action::Rewrite, vec![file], vec![], vec![]);
@@ -382,7 +328,6 @@ pub(crate) fn rewrite(level: usize, file: Arc<File>) -> Pick {
         inputs,
         next,
         grandparents,
-        reclaims_space: false,
         splits_finely: false,
         budget: None,
     }

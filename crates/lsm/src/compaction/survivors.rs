@@ -7,8 +7,8 @@ use crate::batch::MAX_VALUE;
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::key::{self, Kind, Sequence};
-use crate::version::Dropped;
 use crate::version::dropped::covered;
+use crate::version::{Dropped, Stub};
 
 /// The inputs that determine which entries are kept.
 pub(crate) struct Rules<'a> {
@@ -29,6 +29,8 @@ pub(crate) struct Discarded {
     pub(crate) filtered: u64,
     /// Entries that were kept with a new value.
     pub(crate) replaced: u64,
+    /// The size of the values whose stubs the filter removed or replaced.
+    pub(crate) filtered_value_bytes: u64,
 }
 
 /// Calls `each` for every surviving entry from the cursor's position to its end. `lowest` returns
@@ -41,7 +43,8 @@ pub(crate) fn survivors(
 ) -> Result<Discarded> {
     let mut discarded = Discarded::default();
     let mut current: Vec<u8> = Vec::new();
-    let mut tombstone: Vec<u8> = Vec::new();
+    // The internal key of an entry whose kind the filter changes.
+    let mut changed: Vec<u8> = Vec::new();
     // Index of the oldest snapshot that can see the previous version of the current key.
     let mut seen = None;
     while let Some((internal, value)) = cursor.entry() {
@@ -62,11 +65,20 @@ pub(crate) fn survivors(
             discarded.dropped += 1;
         } else {
             seen = Some(viewer);
-            let decision = match rules.filter {
-                Some(filter)
-                    if kind == Kind::Put && rules.held.is_none_or(|held| sequence > held) =>
-                {
-                    filter.decide(user_key, value)
+            let filter = rules.filter.filter(|_| rules.held.is_none_or(|held| sequence > held));
+            let decision = match (filter, kind) {
+                (Some(filter), Kind::Put) => filter.decide(user_key, value),
+                (Some(filter), Kind::Stub) => {
+                    let Stub { value_len, header } = Stub::decode(value);
+                    let decision = if header.is_empty() {
+                        Decision::Keep
+                    } else {
+                        filter.decide(user_key, header)
+                    };
+                    if decision != Decision::Keep {
+                        discarded.filtered_value_bytes += u64::from(value_len);
+                    }
+                    decision
                 }
                 _ => Decision::Keep,
             };
@@ -78,9 +90,9 @@ pub(crate) fn survivors(
                 Decision::Remove => {
                     discarded.filtered += 1;
                     if !(oldest && lowest(user_key)) {
-                        tombstone.clear();
-                        key::encode(user_key, sequence, Kind::Delete, &mut tombstone);
-                        each(&tombstone, &[])?;
+                        changed.clear();
+                        key::encode(user_key, sequence, Kind::Delete, &mut changed);
+                        each(&changed, &[])?;
                     }
                 }
                 Decision::Replace(value) if value.len() > MAX_VALUE => {
@@ -90,7 +102,9 @@ pub(crate) fn survivors(
                 }
                 Decision::Replace(value) => {
                     discarded.replaced += 1;
-                    each(internal, &value)?;
+                    changed.clear();
+                    key::encode(user_key, sequence, Kind::Put, &mut changed);
+                    each(&changed, &value)?;
                 }
             }
         }

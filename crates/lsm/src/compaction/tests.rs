@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::busy::Busy;
 use super::filter::Decision;
+use super::outputs::{Outputs, SplitLimits};
 use super::pick::{Action, Limits, Pick, debt, pick, score};
 use super::*;
 use crate::cache::LruCache;
@@ -11,7 +12,9 @@ use crate::cursor::Cursor;
 use crate::disk::sim::{SimDisk, random::Random};
 use crate::key::{self, Kind, Sequence};
 use crate::memtable::Memtable;
-use crate::options::{LAST_LEVEL, LEVELS, Options};
+use crate::names;
+use crate::options::{Compression, LAST_LEVEL, LEVELS, Options};
+use crate::table::{TableBuilder, TableOptions};
 use crate::version::{Dropped, Edit, File, FileMeta, TableEnv, Version};
 
 fn env() -> Arc<TableEnv> {
@@ -65,41 +68,6 @@ fn nothing_is_compacted_while_all_levels_are_small() {
 }
 
 #[test]
-fn tombstones_are_pushed_down_automatically() {
-    let deletions = |number, entries| FileMeta { entries, ..meta(number, 0, 9, 900) };
-    let below = (LAST_LEVEL, meta(9, 0, 9, 9_000));
-    let picked = |files: &[(usize, FileMeta)]| {
-        let version = version(files);
-        let limits = Limits::new(&options(), &version);
-        let pick = pick(&version, &limits, &Busy::default())?;
-        Some((pick.action, pick.level, pick.output, numbers(&pick.inputs)))
-    };
-    let merged = Some((Action::Merge, 0, LAST_LEVEL, vec![1]));
-    assert_eq!(picked(&[(0, deletions(1, 90)), below.clone()]), merged);
-    // The table is moved through levels where it overlaps no other table.
-    let moved = Some((Action::Move, 4, 5, vec![1]));
-    let files = [(4, deletions(1, 90)), (5, meta(2, 20, 29, 900)), below.clone()];
-    assert_eq!(picked(&files), moved);
-    assert_eq!(picked(&[(0, deletions(1, 20)), below.clone()]), None, "too few entries");
-    assert_eq!(picked(&[(0, deletions(1, 9)), below]), None, "the entries are not smaller");
-}
-
-#[test]
-fn tombstones_go_first_in_a_busy_database_unless_writes_would_stall() {
-    let deletions = FileMeta { entries: 2000, ..meta(2, 0, 9, 900) };
-    let mut files =
-        vec![(LAST_LEVEL, meta(1, 0, 9, 200_000)), (5, deletions), (5, meta(3, 10, 19, 50_000))];
-    let first_input = |files: &[(usize, FileMeta)]| {
-        let version = version(files);
-        let limits = Limits::new(&options(), &version);
-        numbers(&pick(&version, &limits, &Busy::default()).unwrap().inputs)[0]
-    };
-    assert_eq!(first_input(&files), 2);
-    files.extend((1..options().l0_stop as u64).map(|number| (0, meta(3 + number, 20, 29, 5000))));
-    assert_eq!(first_input(&files), 4);
-}
-
-#[test]
 fn l0_is_compacted_into_the_base_level() {
     let flushed = (1..=4).map(|number| (0, meta(number, number, number + 2, 100)));
     let all: Vec<_> = flushed
@@ -119,16 +87,6 @@ fn l0_is_compacted_into_the_base_level() {
     );
     busy.release(reservation);
     assert!(super::pick::pick(&version, &limits, &busy).is_some());
-}
-
-#[test]
-fn fewer_l0_tables_are_merged_at_once_if_their_entries_are_large() {
-    for (entries, merged) in [(5, 10), (5000, 30)] {
-        let table = |number| (0, FileMeta { entries, ..meta(number, 0, 9, 5 << 20) });
-        let version = version(&Vec::from_iter((1..=30).map(table)));
-        let limits = Limits::new(&options().target_file_bytes(5 << 20), &version);
-        assert_eq!(pick(&version, &limits, &Busy::default()).unwrap().inputs.len(), merged);
-    }
 }
 
 #[test]
@@ -366,4 +324,45 @@ fn a_large_level_gets_larger_tables_and_joins_small_ones() {
     assert_eq!(last_level(1024, 5_000), (10_000, None));
     assert_eq!(last_level(4096, 2_500), (20_000, Some(8)));
     assert_eq!(last_level(4096, 20_000), (20_000, None));
+}
+
+#[test]
+fn tiny_tables_are_joined_without_their_large_neighbours() {
+    let joined = |tiny: u64| {
+        let table = |number| {
+            (LAST_LEVEL, meta(number, number, number, if number == 1 { 2_000 } else { 10 }))
+        };
+        let version = version(&(1..=1 + tiny).map(table).collect::<Vec<_>>());
+        let limits = Limits::new(&options(), &version);
+        pick(&version, &limits, &Busy::default()).map(|pick| numbers(&pick.inputs))
+    };
+    assert_eq!(joined(64), None);
+    assert_eq!(joined(65), Some((2..=66).collect()));
+}
+
+#[test]
+fn an_output_table_ends_where_a_table_below_ends() {
+    let disk = SimDisk::new(1);
+    let below: Vec<_> =
+        (0..10).map(|at| (LAST_LEVEL, meta(at + 1, 30 * at, 30 * at + 29, 1))).collect();
+    let version = version(&below);
+    let splits = SplitLimits { below: &version.levels[LAST_LEVEL], ..SplitLimits::by_size(5_000) };
+    let table_options = TableOptions {
+        block_bytes: 256,
+        restart_interval: 4,
+        compression: Compression::None,
+        filter_bits: 0,
+        partition_bytes: 1 << 10,
+    };
+    let mut number = 0;
+    let mut outputs = Outputs::new(splits, || {
+        number += 1;
+        let path = names::table(Path::new(""), number);
+        Ok((number, TableBuilder::new(&disk, &path, number, table_options)?))
+    });
+    for key in 0..300 {
+        outputs.add(&meta(1, key, key, 0).smallest, &[0; 100]).unwrap();
+    }
+    let ends: Vec<_> = outputs.finish().unwrap().iter().map(|meta| meta.last().to_vec()).collect();
+    assert_eq!(ends, below.iter().map(|(_, meta)| meta.last()).collect::<Vec<_>>());
 }

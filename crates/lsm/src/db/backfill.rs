@@ -9,6 +9,7 @@ use super::Db;
 use super::engine::{Engine, lock};
 use super::read::cursors;
 use super::read::views::View;
+use super::tables::values::{Separator, ValueWriter};
 use crate::compaction::outputs::file_meta;
 use crate::compaction::pick::rewrite;
 use crate::compaction::reclaim::profile::Collector;
@@ -50,10 +51,10 @@ impl Db {
             return Ok(left_out);
         }
         let positions = (0..entries.len()).filter(|at| left_out.binary_search(at).is_err());
-        let number = engine.new_number();
-        let written = engine.write_backfill(number, &view.version, positions.map(|at| entries[at]));
-        let table = written.inspect_err(|_| engine.remove_created(&[number]))?;
-        engine.install_backfill(table)?;
+        let (table, value_tables) = engine.with_new_tables(|new_number| {
+            engine.write_backfill(new_number, &view.version, positions.map(|at| entries[at]))
+        })?;
+        engine.install_backfill(table, value_tables)?;
         Ok(left_out)
     }
 }
@@ -92,11 +93,13 @@ impl Engine {
         for (position, &(user_key, _)) in entries.iter().enumerate() {
             if position == 0 || key_at(&stored).is_some_and(|stored| stored < user_key) {
                 target.clear();
-                key::encode(user_key, LAST_SEQUENCE, Kind::Put, &mut target);
+                key::encode(user_key, LAST_SEQUENCE, Kind::SEEK, &mut target);
                 stored.seek(&target)?;
             }
             // A tombstone counts too, because a lookup would stop at it.
-            if key_at(&stored) == Some(user_key) {
+            // So does a dead value with the same sequence number, which the new stub could not be
+            // told from: its own stub may have been dropped, filtered or lost.
+            if key_at(&stored) == Some(user_key) || version.has_value(user_key, version.flushed)? {
                 left_out.push(position);
             }
         }
@@ -105,30 +108,35 @@ impl Engine {
 
     fn write_backfill<'a>(
         &self,
-        number: u64,
+        new_number: &dyn Fn() -> u64,
         version: &Version,
         entries: impl Iterator<Item = Entry<'a>>,
-    ) -> Result<FileMeta> {
+    ) -> Result<(FileMeta, Vec<(usize, FileMeta)>)> {
+        let number = new_number();
         let path = names::table(&self.dir, number);
         let options = self.table_options(version, LAST_LEVEL);
         let mut table = TableBuilder::new(&*self.disk, &path, number, options)?;
         let mut collector = Collector::new(self.filter.as_deref(), None);
+        let values = ValueWriter::new(&self.env, &self.options, version, new_number);
+        let mut separator = Separator::new(self.separation(), values);
         let mut internal = Vec::new();
         for (user_key, value) in entries {
+            self.counters.loaded_bytes.add((user_key.len() + value.len()) as u64);
             internal.clear();
             key::encode(user_key, version.flushed, Kind::Put, &mut internal);
-            table.add(&internal, value)?;
-            collector.add(&internal, value);
+            let (internal, value) = separator.separate(&internal, value)?;
+            table.add(internal, value)?;
+            collector.add(internal, value);
         }
         let meta = file_meta(number, table.finish()?, 0);
+        let value_tables = separator.finish()?;
         self.sync_log()?;
-        lock(&self.reclaimer.space).wrote(meta.size);
         lock(&self.reclaimer.policy).profiles.insert(number, collector.finish(meta.size));
-        Ok(meta)
+        Ok((meta, value_tables))
     }
 
-    /// Puts the table into the lowest level in which its range is free.
-    fn install_backfill(&self, table: FileMeta) -> Result<()> {
+    /// Puts the table into the lowest level in which its range is free, and adds its value `tables`.
+    fn install_backfill(&self, table: FileMeta, mut tables: Vec<(usize, FileMeta)>) -> Result<()> {
         let mut state = self.jobs.state();
         let version = self.views.load().version.clone();
         let is_free = |level: &usize| {
@@ -139,8 +147,9 @@ impl Engine {
         let place = rewrite(level, File::new(table.clone(), &self.env));
         let reservation = state.busy.reserve_together(&place);
         drop(state);
-        self.counters.written[level].add(table.size);
-        let installed = self.install(|_, edit| edit.added.push((level, table)), None);
+        tables.push((level, table));
+        self.note_written(&tables);
+        let installed = self.install(|_, edit| edit.added = tables, None);
         self.jobs.finish(|state| state.busy.release(reservation));
         installed
     }

@@ -6,9 +6,11 @@ use std::time::Instant;
 use super::engine::{Engine, lock};
 use super::read::cursors;
 use super::read::views::Sealed;
-use super::tables::Output;
+use super::tables::values::Separation;
+use super::tables::{Output, Written};
 use crate::compaction::outputs::SplitLimits;
 use crate::compaction::pick::{Action, Limits, Pick, pick, score};
+use crate::compaction::reclaim::census::replaced_bytes;
 use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::error::{Error, Result};
 use crate::iter::MergeCursor;
@@ -16,6 +18,7 @@ use crate::jobs::{Job, Runner, State, lower_priority};
 use crate::key::{LAST_SEQUENCE, Sequence};
 use crate::options::LEVELS;
 use crate::table::NOT_ASCENDING;
+use crate::version::FileMeta;
 
 /// Once obsolete tables exceed this size, deleting them takes priority over compaction. Otherwise a
 /// compaction backlog could fill the disk with them.
@@ -24,7 +27,7 @@ const MAX_OBSOLETE_BYTES: u64 = 4 << 20;
 impl Engine {
     /// Claims the most urgent job that is not already running.
     pub(crate) fn next_job(&self, state: &mut State) -> Option<Job> {
-        if self.health.is_poisoned() {
+        if self.health.is_poisoned() || self.is_read_only {
             return None;
         }
         let view = self.views.load();
@@ -47,16 +50,23 @@ impl Engine {
         if is_urgent && garbage > 0 {
             return Some(Job::Clean);
         }
+        if is_urgent && let Some(job) = self.next_value_job(state, &view.version) {
+            return Some(job);
+        }
         if is_urgent && let Some(job) = self.next_reclaim_job(state, &view.version) {
             return Some(job);
         }
         // A backlog lasts as long as writers are faster than the disk, and never reaches tombstones
         // whose values are far larger. So reclamation gets every second turn.
-        if std::mem::take(&mut state.has_compacted)
-            && self.has_backlog(&view.version)
-            && let Some(job) = self.next_reclaim_job(state, &view.version)
-        {
-            return Some(job);
+        if std::mem::take(&mut state.has_compacted) {
+            if let Some(job) = self.next_value_job(state, &view.version) {
+                return Some(job);
+            }
+            if self.has_backlog(&view.version)
+                && let Some(job) = self.next_reclaim_job(state, &view.version)
+            {
+                return Some(job);
+            }
         }
         let picked = pick(&view.version, &limits, &state.busy);
         if picked.is_some() || state.busy.is_empty() {
@@ -71,7 +81,12 @@ impl Engine {
             let reservation = state.busy.reserve(&pick);
             return Some(Job::Compact(Box::new(pick), reservation));
         }
-        (garbage > 0).then_some(Job::Clean).or_else(|| self.next_reclaim_job(state, &view.version))
+        if garbage > 0 {
+            return Some(Job::Clean);
+        }
+        self.next_reclaim_job(state, &view.version)
+            .or_else(|| self.next_value_job(state, &view.version))
+            .or_else(|| self.next_sweep(&view))
     }
 
     /// The main loop of a worker thread.
@@ -168,6 +183,11 @@ impl Engine {
                 Ok(())
             }
             Job::Inspect => self.inspect_memtable(),
+            Job::Estimate(tables) => {
+                self.estimate(&tables);
+                Ok(())
+            }
+            Job::Sweep(skipped) => self.sweep(&skipped),
             Job::Survey(level, file) => {
                 self.survey(level, &file);
                 Ok(())
@@ -192,14 +212,19 @@ impl Engine {
         let (started_at, bytes) = (self.now(), sealed.memtable.bytes() as u64);
         let version = self.views.load().version.clone();
         let mut cursor = sealed.memtable.sorted();
-        let splits =
-            SplitLimits { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: 0 };
-        let output = Output { level: 0, splits, dropped: &[], newer: None, budget: None };
-        let tables = self.write_tables(&mut cursor, &version, output, |_| false, |_| Ok(()))?;
+        let output = Output {
+            level: 0,
+            splits: SplitLimits::by_size(u64::MAX),
+            dropped: &[],
+            newer: None,
+            budget: None,
+            separation: self.separation(),
+        };
+        let written = self.write_tables(&mut cursor, &version, output, |_| false, |_| Ok(()))?;
         self.counters.flushes.add(1);
         self.install(
             |_, edit| {
-                edit.added.extend(tables.into_iter().map(|meta| (0, meta)));
+                edit.added = written.tables;
                 (edit.log_number, edit.flushed) = (sealed.next_log, sealed.last);
             },
             Some(sealed),
@@ -207,7 +232,10 @@ impl Engine {
         if let Some(started_at) = started_at {
             self.pressures.flushed(bytes, started_at.elapsed());
         }
-        self.retire_logs(sealed.next_log)
+        self.retire_logs(sealed.next_log)?;
+        let killed_bytes = replaced_bytes(&version, &sealed.memtable, 0);
+        lock(&self.reclaimer.policy).census.note_change(killed_bytes);
+        Ok(())
     }
 
     /// Runs a compaction that no caller has asked for, and counts its time for throttling.
@@ -215,8 +243,7 @@ impl Engine {
         let started_at = self.now();
         self.compact(pick, reservation)?;
         if let Some(started_at) = started_at
-            && pick.action == Action::Merge
-            && !pick.reclaims_space
+            && (pick.action == Action::Merge || pick.level >= LEVELS)
         {
             // L0 has one compaction at a time, but all workers share the other levels.
             let workers = if pick.level == 0 { 1 } else { self.options.workers.max(1) as u32 };
@@ -230,6 +257,7 @@ impl Engine {
     pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<Vec<u64>> {
         let compacted = match pick.action {
             Action::Move => self.move_down(pick).map(|()| Vec::new()),
+            Action::Rewrite if pick.level >= LEVELS => self.rewrite_values(pick),
             Action::Merge | Action::Rewrite => self.merge(pick),
         };
         self.note_compacted(pick, compacted.as_ref().err());
@@ -283,23 +311,37 @@ impl Engine {
         let (first, last) = pick.key_range();
         let dropped: Vec<_> =
             version.dropped.iter().filter(|range| range.overlaps(first, last)).cloned().collect();
-        let output =
-            Output { level: pick.output, splits, dropped: &dropped, newer, budget: pick.budget };
+        let output = Output {
+            level: pick.output,
+            splits,
+            dropped: &dropped,
+            newer,
+            budget: pick.budget,
+            // A value table must not get old sequence numbers, which many others cover.
+            separation: Separation::default(),
+        };
         let tables = self.write_tables(&mut cursor, &version, output, lowest, |n| self.pause(n));
         if matches!(tables, Err(Error::Invalid(NOT_ASCENDING))) {
             // An input is corrupt despite valid checksums. Verify the inputs to identify it.
             pick.files().try_for_each(|file| file.table()?.verify())?;
         }
-        let tables = tables?;
-        let before: u64 = pick.files().map(|file| file.meta.size).sum();
-        let after: u64 = tables.iter().map(|meta| meta.size).sum();
-        // Tombstones that pass through an empty level cannot reclaim space yet.
-        if pick.reclaims_space && !pick.next.is_empty() && after > before / 4 * 3 {
-            // The small entries did not replace the large ones, so back off.
-            let next = self.counters.user_bytes.get() + before;
-            self.shrink_after.store(next, Ordering::Relaxed);
+        let Written { tables, filtered_value_bytes } = tables?;
+        let numbers = self.replace_inputs(pick, tables)?;
+        if filtered_value_bytes > 0 {
+            lock(&self.reclaimer.policy).census.note_change(filtered_value_bytes);
         }
-        let numbers = tables.iter().map(|meta| meta.number).collect();
+        Ok(numbers)
+    }
+
+    /// Installs the outputs of a compaction, and returns their numbers.
+    pub(super) fn replace_inputs(
+        &self,
+        pick: &Pick,
+        tables: Vec<(usize, FileMeta)>,
+    ) -> Result<Vec<u64>> {
+        let before: u64 = pick.files().map(|file| file.meta.size).sum();
+        let after: u64 = tables.iter().map(|(_, meta)| meta.size).sum();
+        let numbers = tables.iter().map(|(_, meta)| meta.number).collect();
         let counters = &self.counters;
         counters.reclaimed_bytes.add(before.saturating_sub(after));
         counters.compactions.add(1);
@@ -309,7 +351,7 @@ impl Engine {
             |_, edit| {
                 edit.removed.extend(pick.inputs.iter().map(|file| (pick.level, file.meta.number)));
                 edit.removed.extend(pick.next.iter().map(|file| (pick.output, file.meta.number)));
-                edit.added.extend(tables.into_iter().map(|meta| (pick.output, meta)));
+                edit.added = tables;
             },
             None,
         )?;
@@ -317,7 +359,7 @@ impl Engine {
     }
 
     /// Applies the compaction rate limit for `bytes`, and runs a pending flush first.
-    fn pause(&self, bytes: u64) -> Result<()> {
+    pub(super) fn pause(&self, bytes: u64) -> Result<()> {
         if self.jobs.is_closing() {
             return Err(Error::Invalid("the database is closed"));
         }

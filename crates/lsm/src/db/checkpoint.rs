@@ -20,7 +20,7 @@ impl Engine {
         // A version holds a prefix of the write history, and its files are not deleted while it is
         // referenced.
         let version = self.views.load().version.clone();
-        for (_, file) in version.files() {
+        for (_, file) in version.all_files() {
             let to = names::table(dir, file.meta.number);
             disk.link(&file.path(), &to).map_err(|error| Error::io("link", &to, error))?;
         }

@@ -144,6 +144,11 @@ impl Engine {
 
     /// Seals the memtable if it is full, and stalls while background work is too far behind.
     fn wait_for_capacity(&self, log: &mut Log, bytes: usize) -> Result<()> {
+        let wants_seal = &self.reclaimer.wants_seal;
+        if wants_seal.load(Ordering::Relaxed) && self.views.load().sealed.is_empty() {
+            wants_seal.store(false, Ordering::Relaxed);
+            self.seal(log)?;
+        }
         let mut stopped = false;
         loop {
             let full =

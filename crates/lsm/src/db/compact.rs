@@ -1,8 +1,8 @@
 //! Manual compaction of a key range or the whole database, on the caller's thread.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
@@ -11,7 +11,7 @@ use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::error::{Error, Result};
 use crate::iter::{EdgeKind, Edges};
 use crate::options::LEVELS;
-use crate::version::{File, Version, hides};
+use crate::version::{File, FileMeta, Version, hides};
 
 /// Later passes of `compact_all` cover the tables that did not fit before, and the outputs of
 /// concurrent compactions.
@@ -34,18 +34,42 @@ impl Engine {
                 }
             }
         }
-        self.clean().map(|_| ()).inspect_err(|error| self.poison(error))
+        self.shrink_values(|meta| meta.oldest <= last)?;
+        self.clean().inspect_err(|error| self.poison(error))?;
+        if self.can_flush() { self.renew_manifest() } else { Ok(()) }
+    }
+
+    /// Rewrites the selected value tables that have a dead value.
+    fn shrink_values(&self, selects: impl Fn(&FileMeta) -> bool) -> Result<()> {
+        let mut done = BTreeSet::new();
+        for _ in 0..PASSES {
+            let version = self.views.load().version.clone();
+            let selected = version.value_files().filter(|(_, file)| selects(&file.meta));
+            // A strong reference would keep each replaced file on the disk until the end.
+            let files: Vec<_> = selected.map(|(_, file)| Arc::downgrade(file)).collect();
+            drop(version);
+            for file in files.iter().filter_map(Weak::upgrade) {
+                let number = file.meta.number;
+                if done.contains(&number) {
+                    continue;
+                }
+                let has_dead_value = self.has_dead_value(&file)?;
+                drop(file);
+                done.extend(if has_dead_value { self.shrink(number)? } else { vec![number] });
+            }
+        }
+        Ok(())
     }
 
     /// Rewrites a table if it may shrink and there is room. Returns the numbers of the new tables.
     pub(super) fn shrink(&self, number: u64) -> Result<Vec<u64>> {
         self.clean().inspect_err(|error| self.poison(error))?;
         let compacted = self.compact_when_free(|version, busy| {
-            let (level, file) = version.files().find(|(_, file)| file.meta.number == number)?;
-            if busy.conflicts([level; 2], file.meta.first(), file.meta.last()) {
+            let (level, file) = version.all_files().find(|(_, file)| file.meta.number == number)?;
+            if busy.blocks(level, file) {
                 return Some(Err(Conflict));
             }
-            if !self.may_shrink(version, level, file) {
+            if level < LEVELS && !self.may_shrink(version, level, file) {
                 return None;
             }
             match self.fit(rewrite(level, file.clone()), u64::MAX, self.room(busy)) {
@@ -86,18 +110,19 @@ impl Engine {
             let hidden = version.dropped.iter().any(|range| hides(range, &file.meta));
             hidden || file.meta.tombstones > 0 || self.filter.is_some()
         };
-        let overlaps = |file: &File| {
-            file.meta.last() >= first && last.is_none_or(|last| file.meta.first() <= last)
-        };
+        let overlaps =
+            |meta: &FileMeta| meta.last() >= first && last.is_none_or(|last| meta.first() <= last);
         let rewrite_one = |version: &Version, busy: &Busy| {
-            let wanted =
-                |file: &File| file.meta.number < newest && overlaps(file) && shrinks(version, file);
+            let wanted = |file: &File| {
+                file.meta.number < newest && overlaps(&file.meta) && shrinks(version, file)
+            };
             let (level, file) = version.files().find(|(_, file)| wanted(file))?;
             let conflicts = busy.conflicts([level; 2], file.meta.first(), file.meta.last());
             Some(if conflicts { Err(Conflict) } else { Ok(rewrite(level, Arc::clone(file))) })
         };
         while self.compact_when_free(rewrite_one)?.is_some() {}
-        Ok(())
+        let flushed = self.views.load().version.flushed;
+        self.shrink_values(|meta| meta.oldest <= flushed && overlaps(meta))
     }
 
     /// Runs one compaction, first waiting for conflicting ones. Returns the numbers of its new

@@ -2,7 +2,7 @@
 //! all tables. The same edit removes tables that lie entirely within a range. Writes continue
 //! meanwhile: they have higher sequence numbers, which the ranges do not cover.
 
-use super::engine::Engine;
+use super::engine::{Engine, lock};
 use crate::compaction::pick::rewrite;
 use crate::error::Result;
 use crate::iter::{EdgeKind, Edges};
@@ -48,11 +48,11 @@ impl Engine {
         // Skip tables under compaction. Their outputs will be compacted again.
         let mut state = self.jobs.state();
         let mut picks = Vec::new();
-        for (level, file) in self.views.load().version.files() {
+        for (level, file) in self.views.load().version.all_files() {
             let (first, last) = (file.meta.first(), file.meta.last());
             if file.meta.newest <= upto
                 && ranges.iter().any(|range| range.contains(first) && range.contains(last))
-                && !state.busy.conflicts([level; 2], first, last)
+                && !state.busy.blocks(level, file)
             {
                 picks.push(rewrite(level, file.clone()));
             }
@@ -78,6 +78,9 @@ impl Engine {
         if installed.is_ok() {
             let removed = picks.iter().map(|pick| pick.inputs[0].meta.size).sum();
             self.counters.reclaimed_bytes.add(removed);
+            // The other value tables may each have a few values of the ranges.
+            let value_bytes = self.views.load().version.value_bytes();
+            lock(&self.reclaimer.policy).census.note_drop(ranges, value_bytes);
         }
         drop(picks);
         self.jobs.finish(|state| {

@@ -4,7 +4,7 @@
 //! Readers take none of these locks.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
@@ -57,8 +57,9 @@ pub(crate) struct Engine {
     pub(crate) bucket: Mutex<TokenBucket>,
     pub(crate) counters: Counters,
     pub(crate) reclaimer: Reclaimer,
-    /// Compactions that only reclaim space are suspended until `user_bytes` reaches this value.
-    pub(crate) shrink_after: AtomicU64,
+    /// The size from which new values go to value tables, or 0 if none do.
+    pub(crate) min_separated_bytes: AtomicUsize,
+    pub(crate) is_read_only: bool,
     /// Deadline for syncing writes made with [`Durability::Interval`](crate::Durability::Interval).
     pub(crate) sync_due: Mutex<Option<Instant>>,
     /// Whether a sync is pending. Replaces `sync_due` when there is no clock.
@@ -90,9 +91,7 @@ impl Engine {
     }
 
     pub(crate) fn limits(&self, version: &Version) -> Limits {
-        let may_shrink =
-            self.counters.user_bytes.get() >= self.shrink_after.load(Ordering::Relaxed);
-        Limits { shrinks: may_shrink, ..Limits::new(&self.options, version) }
+        Limits::new(&self.options, version)
     }
 
     pub(crate) fn lock_log(&self) -> MutexGuard<'_, Log> {
@@ -103,10 +102,13 @@ impl Engine {
         lock(&self.manifest)
     }
 
-    /// Fails if the database is closed or poisoned.
+    /// Fails if the database is closed, read-only or poisoned.
     pub(crate) fn check(&self) -> Result<()> {
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::Invalid("the database is closed"));
+        }
+        if self.is_read_only {
+            return Err(Error::Invalid("the database was opened read-only"));
         }
         self.health.check()
     }

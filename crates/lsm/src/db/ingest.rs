@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::engine::{Engine, lock};
 use super::read::cursors;
+use super::tables::values::{Separator, ValueWriter};
 use crate::compaction::outputs::{Outputs, SplitLimits, file_meta};
 use crate::compaction::pick::rewrite;
 use crate::error::{Error, Result};
@@ -58,6 +59,7 @@ impl IngestWriter {
         self.internal.clear();
         key::encode(key, 0, Kind::Put, &mut self.internal);
         table.add(&self.internal, value)?;
+        self.engine.counters.loaded_bytes.add((key.len() + value.len()) as u64);
         self.last.clear();
         self.last.extend_from_slice(key);
         Ok(())
@@ -115,13 +117,12 @@ impl Engine {
             let reservation = free.then(|| state.busy.reserve(&pick));
             (if free { LAST_LEVEL } else { 0 }, reservation)
         };
-        let mut created = Vec::new();
-        let written = self.write_staged(staged, level, sequence, &mut created);
-        let written = written.inspect_err(|_| self.remove_created(&created));
+        let written = self
+            .with_new_tables(|new_number| self.write_staged(staged, level, sequence, new_number));
         let taken = written.and_then(|tables| {
             self.install(
                 |_, edit| {
-                    edit.added.extend(tables.into_iter().map(|meta| (level, meta)));
+                    edit.added = tables;
                     edit.flushed = sequence;
                 },
                 None,
@@ -148,43 +149,42 @@ impl Engine {
             .inspect_err(|error| self.poison(error))?;
         lock(&self.logs).push(number);
         self.snapshots.publish(sequence);
+        let killed_bytes = if level == 0 { staged.meta.size } else { 0 };
+        lock(&self.reclaimer.policy).census.note_change(killed_bytes);
         self.jobs.wake();
         Ok(sequence)
     }
 
-    /// Rewrites the staged entries with their sequence number, recording the numbers of the files
-    /// it creates in `created`.
+    /// Rewrites the staged entries with their sequence number. Returns the tables with their levels.
     fn write_staged(
         &self,
         staged: &Arc<File>,
         level: usize,
         sequence: Sequence,
-        created: &mut Vec<u64>,
-    ) -> Result<Vec<FileMeta>> {
+        new_number: &dyn Fn() -> u64,
+    ) -> Result<Vec<(usize, FileMeta)>> {
         let version = self.views.load().version.clone();
         let options = self.table_options(&version, level);
-        let splits = SplitLimits {
-            table_bytes: self.options.target_file_bytes,
-            below: &[],
-            overlap: u64::MAX,
-            cleaned: 0,
-        };
+        let splits = SplitLimits::by_size(self.options.target_file_bytes);
         let mut outputs = Outputs::new(splits, || {
-            let number = self.new_number();
-            created.push(number);
+            let number = new_number();
             let path = names::table(&self.dir, number);
             Ok((number, TableBuilder::new(&*self.disk, &path, number, options)?))
         });
+        let values = ValueWriter::new(&self.env, &self.options, &version, new_number);
+        let mut separator = Separator::new(self.separation(), values);
         let (mut cursor, mut internal) = (cursors::bulk([staged.clone()].into()), Vec::new());
         cursor.first()?;
         while let Some((staged_key, value)) = cursor.entry() {
             internal.clear();
             key::encode(key::split(staged_key).0, sequence, Kind::Put, &mut internal);
-            outputs.add(&internal, value)?;
+            let (internal, value) = separator.separate(&internal, value)?;
+            outputs.add(internal, value)?;
             cursor.next()?;
         }
-        let tables = outputs.finish()?;
-        self.counters.written[level].add(tables.iter().map(|meta| meta.size).sum());
+        let mut tables: Vec<_> = outputs.finish()?.into_iter().map(|meta| (level, meta)).collect();
+        tables.extend(separator.finish()?);
+        self.note_written(&tables);
         Ok(tables)
     }
 }

@@ -54,7 +54,7 @@ impl Engine {
             self.advance_watermark(manifest)?;
         }
         self.counters.edits.add(1);
-        next.files().for_each(|(_, file)| file.open_if_cached());
+        next.all_files().for_each(|(_, file)| file.open_if_cached());
         let next = Arc::new(next);
         let kept = |sealed: &&Sealed| {
             flushed.is_none_or(|flushed| !Arc::ptr_eq(&flushed.memtable, &sealed.memtable))
@@ -68,10 +68,12 @@ impl Engine {
             // A moved table is still live in another level.
             if !edit.added.iter().any(|(_, meta)| meta.number == *number)
                 && let Some((_, file)) =
-                    version.files().find(|(_, file)| file.meta.number == *number)
+                    version.all_files().find(|(_, file)| file.meta.number == *number)
             {
                 file.remove();
-                lock(&self.reclaimer.policy).profiles.remove(number);
+                let mut policy = lock(&self.reclaimer.policy);
+                policy.profiles.remove(number);
+                policy.census.remove(*number);
             }
         }
         self.reclaimer.saved.mark_outdated();
@@ -81,10 +83,20 @@ impl Engine {
     fn apply(&self, version: &Version, edit: &Edit) -> Version {
         let file = |meta: &FileMeta| {
             let moved = edit.removed.iter().any(|(_, number)| *number == meta.number);
-            let same = version.files().find(|(_, file)| moved && file.meta.number == meta.number);
+            let same =
+                version.all_files().find(|(_, file)| moved && file.meta.number == meta.number);
             same.map_or_else(|| File::new(meta.clone(), &self.env), |(_, file)| file.clone())
         };
         version.apply(edit, file).expect("an edit applies to the version it was built for")
+    }
+
+    /// Replaces the manifest, whose edits have the first and last keys of deleted tables. A failure
+    /// poisons the database.
+    pub(crate) fn renew_manifest(&self) -> Result<()> {
+        let mut manifest = self.lock_manifest();
+        self.check()?;
+        let version = self.views.load().version.clone();
+        self.rewrite(&mut manifest, &version).inspect_err(|error| self.poison(error))
     }
 
     /// Starts a new manifest with a full snapshot of `version`.

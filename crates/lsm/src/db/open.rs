@@ -2,15 +2,16 @@
 //! [`recovery`]). Existing files are never modified, so a crash during open is harmless. Obsolete
 //! files are only deleted once a new manifest that omits them is durable.
 
+pub(super) mod directory;
 mod loss;
 mod recovery;
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use self::directory::Listing;
 use self::loss::{Loss, OnLostWrites};
 use self::recovery::{Recovered, Recovery};
 use super::commit::Log;
@@ -18,20 +19,22 @@ use super::engine::{Engine, OnGroup};
 use super::health::{Health, OnFailure};
 use super::read::snapshots::Snapshots;
 use super::read::views::{Sealed, View, Views};
+use super::reclaim::Reclaimer;
 use super::repair::quarantine::{self, OnLostKeys};
+use super::tables::values::Separation;
 use super::watermark::{Watermark, WatermarkFile};
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
 use crate::compaction::filter::CompactionFilter;
-use crate::disk::{Disk, HeldHere};
+use crate::disk::{Disk, Overlay};
 use crate::error::{Error, Result};
-use crate::jobs::Runner;
+use crate::jobs::{Jobs, Runner};
 use crate::key::Sequence;
 use crate::log::{self, Segment, Writer};
 use crate::memtable::Memtable;
 use crate::names::{self, FileName};
 use crate::options::{Options, TokenBucket};
-use crate::version::manifest::{self, Manifest};
+use crate::version::manifest::{self, Edits, Manifest};
 use crate::version::{Edit, File, TableEnv, Version};
 
 /// Parameters for opening a database.
@@ -40,6 +43,7 @@ pub(crate) struct Opening {
     pub(crate) dir: PathBuf,
     pub(crate) options: Options,
     pub(crate) runner: Runner,
+    pub(crate) is_read_only: bool,
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
     /// Tables to quarantine if they are corrupt.
     pub(crate) quarantine: Vec<PathBuf>,
@@ -66,7 +70,16 @@ impl Engine {
             disk, dir, options, runner, filter, quarantine, on_failure, on_group, ..
         } = opening;
         options.validate()?;
-        let guard = lock_dir(&*disk, &dir)?;
+        let dir = disk.absolute(&dir).map_err(|error| Error::io("resolve", &dir, error))?;
+        let disk: Arc<dyn Disk> = if opening.is_read_only {
+            let current = names::current(&dir);
+            disk.open_read_only(&current).map_err(|error| Error::io("open", &current, error))?;
+            Arc::new(Overlay::new(disk))
+        } else {
+            disk
+        };
+        directory::create(&*disk, &dir)?;
+        let guard = directory::claim(&*disk, &dir)?;
         let cache: Arc<dyn BlockCache> = match runner {
             Runner::Threads => Arc::new(QuickCache::new(options.cache_bytes as u64)),
             Runner::Manual => Arc::new(LruCache::new(options.cache_bytes as u64)),
@@ -77,7 +90,10 @@ impl Engine {
         let found = find(&env, &quarantine, &mut loss)?;
         let first_new = found.next_file;
         let on_lost_keys = opening.on_lost_keys.as_ref();
-        let renewed = renew(&env, &options, found, &quarantine, on_lost_keys, &mut loss);
+        let separation =
+            Separation { min_bytes: options.min_separated_bytes, filter: filter.as_deref() };
+        let renewed =
+            renew(&env, &options, separation, found, &quarantine, on_lost_keys, &mut loss);
         let Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn } =
             renewed.inspect_err(|_| remove_created(&env, first_new))?;
         let watermark = Watermark {
@@ -90,6 +106,7 @@ impl Engine {
         let watermark = WatermarkFile::create(&*disk, &dir, watermark)?;
         let view =
             View { memtable: memtable.clone(), sealed: sealed.into(), version: Arc::new(version) };
+        let jobs = Arc::new(Jobs::default());
         let engine = Self {
             disk,
             dir,
@@ -107,13 +124,14 @@ impl Engine {
             watermark,
             views: Views::new(view.clone()),
             snapshots: Snapshots::new(last, opening.baselines),
-            jobs: Default::default(),
+            jobs: jobs.clone(),
             health: Health::new(on_failure),
             pressures: Default::default(),
             bucket: TokenBucket::new(options.compaction_bytes_per_second).into(),
             counters: Default::default(),
-            reclaimer: Default::default(),
-            shrink_after: Default::default(),
+            reclaimer: Reclaimer::new(jobs),
+            min_separated_bytes: options.min_separated_bytes.unwrap_or(0).into(),
+            is_read_only: opening.is_read_only,
             sync_due: Default::default(),
             unsynced: Default::default(),
             logs: logs.into(),
@@ -148,6 +166,7 @@ struct Renewed {
 fn renew(
     env: &Arc<TableEnv>,
     options: &Options,
+    separation: Separation<'_>,
     Found { version, mut next_file, names, watermark }: Found,
     quarantine: &BTreeSet<u64>,
     on_lost_keys: Option<&OnLostKeys>,
@@ -157,7 +176,8 @@ fn renew(
     let version =
         quarantine::set_aside(env, options, version, quarantine, on_lost_keys, &mut next_file)?;
     let recovered =
-        Recovery::new(env, options, &version, watermark, loss, &mut next_file).run(&names)?;
+        Recovery::new(env, options, separation, &version, watermark, loss, &mut next_file)
+            .run(&names)?;
     if loss.is_accepted() {
         keep_unrecovered(env, &names, &version)?;
     }
@@ -174,7 +194,7 @@ fn renew(
     let Recovered { tables, flushed, mut logs, last, torn, .. } = recovered;
     let first_log = logs.first().copied().unwrap_or(log_number);
     let mut edit = Edit { next_file, log_number: first_log, flushed, ..Edit::default() };
-    edit.added.extend(tables.into_iter().map(|meta| (0, meta)));
+    edit.added = tables;
     let version =
         version.apply(&edit, |meta| File::new(meta.clone(), env)).expect("recovered tables fit");
     let (whole, headroom) = (version.whole(next_file), Engine::manifest_headroom(options));
@@ -189,7 +209,9 @@ fn keep_unrecovered(env: &TableEnv, names: &[(String, FileName)], version: &Vers
     for (name, parsed) in names {
         let is_kept = match *parsed {
             FileName::Log(number) => number >= version.log_number,
-            FileName::Table(number) => version.files().all(|(_, file)| file.meta.number != number),
+            FileName::Table(number) => {
+                version.all_files().all(|(_, file)| file.meta.number != number)
+            }
             _ => false,
         };
         if is_kept {
@@ -209,49 +231,25 @@ fn remove_created(env: &TableEnv, first: u64) {
         path.and_then(|path| FileName::parse(path.file_name()?.to_str()?))
     });
     if current_manifest.is_ok_and(|manifest| !manifest.is_some_and(is_new)) {
-        for (name, _) in our_files(disk, dir).into_iter().flatten().filter(|it| is_new(it.1)) {
+        let names = directory::list(disk, dir, Some(first)).map_or_default(|listing| listing.names);
+        for (name, _) in names.into_iter().filter(|(_, name)| is_new(*name)) {
             let _ = disk.remove(&dir.join(name));
         }
     }
-}
-
-/// Creates the directory if necessary, and locks it.
-pub(super) fn lock_dir(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>> {
-    disk.create_dir(dir).map_err(|error| Error::io("create", dir, error))?;
-    if let Some(parent) = dir.parent() {
-        disk.sync_dir(parent).map_err(|error| Error::io("sync", parent, error))?;
-    }
-    disk.lock(&names::lock(dir)).map_err(|error| match error.kind() {
-        ErrorKind::WouldBlock => Error::locked(dir, HeldHere::caused(&error)),
-        _ => Error::io("lock", dir, error),
-    })
-}
-
-/// Lists the database files in a directory.
-pub(super) fn our_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(String, FileName)>> {
-    let names = disk.list(dir).map_err(|error| Error::io("list", dir, error))?;
-    Ok(names
-        .into_iter()
-        .filter_map(|name| FileName::parse(&name).map(|parsed| (name, parsed)))
-        .collect())
 }
 
 /// Reads the manifest and checks that all the files it lists exist, except for the tables in
 /// `quarantine`.
 fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>, loss: &mut Loss) -> Result<Found> {
     let (disk, dir) = (&*env.disk, &*env.dir);
-    let names = our_files(disk, dir)?;
-    let mut next_file =
-        names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
-    let Some(edits) = manifest::read(disk, dir)? else {
+    let edits = manifest::read(disk, dir)?;
+    let counter = edits.as_ref().map_or(1, Edits::next_file);
+    let Listing { names, next_file } = directory::list(disk, dir, Some(counter))?;
+    let Some(edits) = edits else {
         // A new database writes its manifest before its watermark, or any table or batch.
         let data = |name: FileName| matches!(name, FileName::Table(_) | FileName::Watermark);
         if names.iter().any(|(_, name)| data(*name)) || has_batches(env, &names)? {
-            return Err(Error::corruption(
-                &names::current(dir),
-                0,
-                "the file is missing, but the directory contains data",
-            ));
+            return Err(directory::missing_current(dir));
         }
         return Ok(Found {
             version: Version::empty(),
@@ -266,10 +264,9 @@ fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>, loss: &mut Loss) -> Res
     for (offset, edit) in &edits.edits {
         let next = version.apply(edit, |meta| File::new(meta.clone(), env));
         version = next.map_err(|what| Error::corruption(&edits.path, *offset, what))?;
-        next_file = next_file.max(edit.next_file);
     }
     let there: BTreeSet<FileName> = names.iter().map(|(_, name)| *name).collect();
-    for (_, file) in version.files() {
+    for (_, file) in version.all_files() {
         let number = file.meta.number;
         if !there.contains(&FileName::Table(number)) && !quarantine.contains(&number) {
             return Err(Error::corruption(&file.path(), 0, "the table is missing"));
@@ -312,7 +309,7 @@ fn delete_leftovers(
     version: &Version,
     logs: &[u64],
 ) -> Result<()> {
-    let used: BTreeSet<u64> = version.files().map(|(_, file)| file.meta.number).collect();
+    let used: BTreeSet<u64> = version.all_files().map(|(_, file)| file.meta.number).collect();
     for (name, parsed) in names {
         let obsolete = match parsed {
             FileName::Current | FileName::Lock => false,
@@ -321,7 +318,7 @@ fn delete_leftovers(
             FileName::Log(number) => !logs.contains(number),
             FileName::Table(number) => !used.contains(number),
             // Any `CURRENT.new` has been renamed to `CURRENT` by now.
-            FileName::Unfinished => name != "CURRENT.new",
+            FileName::Unfinished => false,
         };
         if obsolete {
             let path = dir.join(name);

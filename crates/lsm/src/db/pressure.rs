@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::engine::{Engine, lock};
 use super::read::views::View;
 use crate::compaction::pick::debt;
-use crate::options::{Options, Pace, Pressure};
+use crate::options::{LAST_LEVEL, Options, Pace, Pressure};
 
 /// Assumed background throughput in bytes per second, before the first measurement.
 const INITIAL_THROUGHPUT: u64 = 64 << 20;
@@ -24,6 +24,9 @@ pub(crate) struct Pressures {
     flushed_tables: AtomicUsize,
     sealed_bytes: AtomicUsize,
     debt: AtomicU64,
+    /// The garbage in the value tables that are due for a rewrite.
+    garbage: AtomicU64,
+    stored_bytes: AtomicU64,
     flushed_per_second: AtomicU64,
     /// The rate of writes that flushes and the compactions of all levels keep up with.
     sustained_per_second: AtomicU64,
@@ -42,6 +45,8 @@ impl Default for Pressures {
             flushed_tables: AtomicUsize::new(0),
             sealed_bytes: AtomicUsize::new(0),
             debt: AtomicU64::new(0),
+            garbage: AtomicU64::new(0),
+            stored_bytes: AtomicU64::new(0),
             flushed_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
             sustained_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
             // Without this start, a backlog from the last run would be charged to the first flush.
@@ -55,7 +60,11 @@ impl Default for Pressures {
 
 impl Pressures {
     pub(crate) fn debt(&self) -> u64 {
-        self.debt.load(Ordering::Relaxed)
+        self.debt.load(Ordering::Relaxed) + self.garbage.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_garbage(&self, bytes: u64) {
+        self.garbage.store(bytes, Ordering::Relaxed);
     }
 
     /// Records the flush of `bytes` of user writes.
@@ -102,17 +111,22 @@ impl Engine {
         self.pressures.flushed_tables.store(view.version.levels[0].len(), Ordering::Relaxed);
         self.pressures.sealed_bytes.store(sealed, Ordering::Relaxed);
         self.pressures.debt.store(debt, Ordering::Relaxed);
+        let stored = view.version.bytes(LAST_LEVEL) + view.version.value_bytes();
+        self.pressures.stored_bytes.store(stored, Ordering::Relaxed);
     }
 
     /// Returns the throttling for a write of `bytes`, given the size of the active memtable.
     pub(crate) fn pace(&self, memtable_bytes: usize, bytes: usize) -> Pace {
-        let Pressures { flushed_tables, sealed_bytes, debt, .. } = &self.pressures;
+        let Pressures { flushed_tables, sealed_bytes, debt, garbage, stored_bytes, .. } =
+            &self.pressures;
         // Waiting for a compaction that has no room would also block the deletes that make room.
         let can_compact = !self.reclaimer.is_blocked.load(Ordering::Relaxed);
         let pressure = Pressure {
             l0_tables: if can_compact { flushed_tables.load(Ordering::Relaxed) } else { 0 },
             memtable_bytes: memtable_bytes + sealed_bytes.load(Ordering::Relaxed),
             debt_bytes: if can_compact { debt.load(Ordering::Relaxed) } else { 0 },
+            garbage_bytes: garbage.load(Ordering::Relaxed),
+            stored_bytes: stored_bytes.load(Ordering::Relaxed),
         };
         self.pressures.pace(&self.options, pressure, bytes)
     }

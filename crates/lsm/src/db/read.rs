@@ -5,6 +5,7 @@ mod baselines;
 pub(super) mod cursors;
 pub(super) mod page;
 pub(super) mod snapshots;
+mod values;
 pub(super) mod views;
 
 use core::cell::LazyCell;
@@ -12,6 +13,7 @@ use core::fmt;
 use core::ops::Deref;
 use std::sync::Arc;
 
+use self::values::ScanValues;
 use self::views::View;
 use super::compact::bounds;
 use super::engine::Engine;
@@ -148,7 +150,9 @@ impl Engine {
             |range: &&Dropped| ends(&range.start) && range.end.as_deref().is_none_or(begins);
         let dropped: Vec<_> = view.version.dropped.iter().filter(overlaps).cloned().collect();
         let skip = move |key: &[u8], sequence| covered(&dropped, key, sequence);
+        let values = ScanValues::new(&view.version, 0, &scan);
         Range::new(Box::new(MergeCursor::new(sources)), at, edges, Box::new(skip), scan)
+            .attached(Box::new(values), self.reclaimer.skips.clone())
     }
 }
 
@@ -159,10 +163,6 @@ fn read(view: &View, key: &[u8], at: Sequence) -> Result<Option<Value>> {
         Lookup::OnDisk => unreachable!("disk reads are allowed"),
     }
 }
-
-/// Number of table lookups that are started together: enough for L0, if compaction keeps up, and
-/// one table from each of a few levels.
-const PARALLEL_LOOKUPS: usize = 8;
 
 /// Searches from the newest source to the oldest, and returns the first version found.
 fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Lookup<Value>> {
@@ -177,38 +177,28 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Looku
             return Ok(match kind {
                 Kind::Put => Lookup::Found(Value(Found::Copied(value.into()))),
                 Kind::Delete => Lookup::Absent,
+                Kind::Stub => unreachable!("only a flush creates stubs"),
             });
         }
     }
-    let (version, hash) = (&*view.version, table::hash(key));
-    let flushed =
-        version.levels[0].iter().filter(|file| file.meta.overlaps(key, key)).map(|file| &**file);
-    let mut files =
-        flushed.chain((1..version.levels.len()).filter_map(|level| version.holding(level, key)));
-    // An absent key is looked up in every table. Start the lookups together so that their cache
-    // misses overlap.
-    let started: [_; PARALLEL_LOOKUPS] = std::array::from_fn(|_| {
-        let file = files.next()?;
-        Some((file, file.opened().map(|table| table.search(key, hash, at))))
-    });
-    for (file, started) in started.into_iter().flatten().chain(files.map(|file| (file, None))) {
-        let search = match started {
-            Some(search) => search,
-            None if !reach.may_block() && file.opened().is_none() => return Ok(Lookup::OnDisk),
-            None => file.table()?.search(key, hash, at),
-        };
-        match search.finish(reach)? {
-            Lookup::Found((sequence, Kind::Put, value))
-                if !covered(&version.dropped, key, sequence) =>
-            {
-                return Ok(Lookup::Found(Value(Found::Block(value))));
+    let entry = match view.version.find(key, at, reach)? {
+        Lookup::Found(entry) => entry,
+        Lookup::Absent => return Ok(Lookup::Absent),
+        Lookup::OnDisk => return Ok(Lookup::OnDisk),
+    };
+    let value = match entry.kind {
+        Kind::Delete => return Ok(Lookup::Absent),
+        Kind::Put => entry.value,
+        Kind::Stub => match view.version.find_value(key, entry.sequence, reach)? {
+            Lookup::Found(value) => value,
+            // The key exists, so "absent" would be a wrong result.
+            Lookup::Absent if reach.may_block() => {
+                return Err(view.version.missing_value(key, entry.sequence));
             }
-            Lookup::Found(_) => return Ok(Lookup::Absent),
-            Lookup::OnDisk => return Ok(Lookup::OnDisk),
-            Lookup::Absent => {}
-        }
-    }
-    Ok(Lookup::Absent)
+            Lookup::Absent | Lookup::OnDisk => return Ok(Lookup::OnDisk),
+        },
+    };
+    Ok(Lookup::Found(Value(Found::Block(value))))
 }
 
 /// A point-in-time view of the database.

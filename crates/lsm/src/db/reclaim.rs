@@ -2,9 +2,11 @@
 //! decisions are in [`crate::compaction::reclaim`].
 
 mod saved;
+mod sweep;
+mod values;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -13,12 +15,14 @@ use super::commit::Log;
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::{Pick, debt, hidden, rewrite};
+use crate::compaction::reclaim::census::replaced_bytes;
 use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::compaction::reclaim::policy::{Inspected, Observed, Policy};
 use crate::compaction::reclaim::profile::{Profile, hint};
 use crate::compaction::reclaim::space::Space;
 use crate::error::{Error, Result};
-use crate::jobs::{Job, State};
+use crate::iter::Skips;
+use crate::jobs::{Job, Jobs, State};
 use crate::key::LAST_SEQUENCE;
 use crate::options::LAST_LEVEL;
 use crate::version::{File, Version};
@@ -28,7 +32,11 @@ use crate::version::{File, Version};
 const SAMPLED_BLOCKS: u64 = 256;
 const SAMPLED_BLOCKS_LAST_LEVEL: u64 = 32;
 /// A compaction debt of more memtables than this is a backlog.
-const BACKLOG_MEMTABLES: u64 = 16;
+const BACKLOG_MEMTABLES: u64 = 8;
+/// A memtable is worth a flush if it replaces this part of the tables, and of its own capacity.
+const REPLACED_DIVISOR: u64 = 8;
+/// The routine estimates that may be taken in a second.
+const ROUTINE_ESTIMATES: usize = 4;
 
 /// The shared state of space reclamation.
 #[derive(Default)]
@@ -47,6 +55,19 @@ pub(crate) struct Reclaimer {
     /// WAL segments with lower numbers are deleted instead of recycled.
     pub(crate) recycle_from: AtomicU64,
     pub(crate) reclaimable_bytes: AtomicU64,
+    /// The estimated garbage in value tables.
+    pub(crate) dead_value_bytes: AtomicU64,
+    /// The routine estimates that are left for this second.
+    routine_estimates: AtomicUsize,
+    pub(crate) skips: Arc<Skips>,
+    /// Asks the next writer to seal the memtable.
+    pub(crate) wants_seal: AtomicBool,
+}
+
+impl Reclaimer {
+    pub(crate) fn new(jobs: Arc<Jobs>) -> Self {
+        Self { skips: Arc::new(Skips::new(move || jobs.wake())), ..Self::default() }
+    }
 }
 
 impl Engine {
@@ -64,8 +85,9 @@ impl Engine {
     pub(crate) fn scratch_bytes(&self) -> u64 {
         let options = &self.options;
         let memtables = (options.memtable_bytes as u64).saturating_mul(options.memtables as u64);
-        let last_level_bytes = self.views.load().version.bytes(LAST_LEVEL);
-        let compaction = options.level_table_bytes(last_level_bytes).saturating_mul(3);
+        let version = &self.views.load().version;
+        let largest_level_bytes = version.bytes(LAST_LEVEL).max(version.value_bytes());
+        let compaction = options.level_table_bytes(largest_level_bytes).saturating_mul(3);
         memtables.saturating_add(compaction).saturating_add(Self::segment_preallocation(options))
     }
 
@@ -75,7 +97,7 @@ impl Engine {
         // An application stops writing somewhere above the minimum. A small database on a small
         // disk is not short of space, though.
         free < self.scratch_bytes().saturating_mul(7)
-            && free < self.views.load().version.files().map(|it| it.1.meta.size).sum()
+            && free < self.views.load().version.total_bytes()
     }
 
     /// Returns the disk space that flushing the current memtables needs.
@@ -138,6 +160,7 @@ impl Engine {
         let (reclaimer, now) = (&self.reclaimer, self.elapsed());
         if reclaimer.ticked.swap(now.as_secs(), Ordering::Relaxed) != now.as_secs() {
             reclaimer.is_active.store(true, Ordering::Relaxed);
+            reclaimer.routine_estimates.store(ROUTINE_ESTIMATES, Ordering::Relaxed);
             let observed = Observed {
                 now,
                 user_bytes: self.counters.user_bytes.get(),
@@ -164,7 +187,8 @@ impl Engine {
             self.next_survey(state, version).or_else(|| self.next_rewrite(state, version))
         };
         // A running job may lead to more.
-        let is_active = job.is_some() || state.surveying || !state.busy.is_empty();
+        let is_active =
+            job.is_some() || state.surveying || state.estimating || !state.busy.is_empty();
         reclaimer.is_active.store(is_active, Ordering::Relaxed);
         job
     }
@@ -238,17 +262,25 @@ impl Engine {
         self.jobs.finish(|state| state.surveying = false);
     }
 
-    /// Seals the active memtable if it holds markers or expired values.
+    /// Seals the active memtable if it holds markers or expired values, or replaces much.
     pub(crate) fn inspect_memtable(&self) -> Result<()> {
-        let Inspected { upto, mut garbage_at } = lock(&self.reclaimer.policy).inspected;
-        let (memtable, visible) = (self.views.load().memtable.clone(), self.snapshots.visible());
+        let inspected = lock(&self.reclaimer.policy).inspected;
+        let Inspected { upto, mut garbage_at, replaced_bytes: replaced_before } = inspected;
+        let view = self.views.load();
+        let (memtable, visible) = (view.memtable.clone(), self.snapshots.visible());
         for (key, _, kind, value) in memtable.newest_first().take_while(|entry| entry.1 > upto) {
             let hint = hint(self.filter.as_deref(), kind, key, value);
             let at = if hint.is_marker { Some(0) } else { hint.expiry.map(|(at, _)| at) };
             garbage_at = garbage_at.into_iter().chain(at).min();
         }
-        lock(&self.reclaimer.policy).inspected = Inspected { upto: visible, garbage_at };
-        if garbage_at.is_none_or(|at| at > self.filter_time()) || !self.can_flush() {
+        let replaced_bytes = replaced_before + replaced_bytes(&view.version, &memtable, upto);
+        lock(&self.reclaimer.policy).inspected =
+            Inspected { upto: visible, garbage_at, replaced_bytes };
+        let stored_bytes = view.version.total_bytes().max(self.options.memtable_bytes as u64);
+        drop(view);
+        let has_garbage = garbage_at.is_some_and(|at| at <= self.filter_time())
+            || replaced_bytes >= stored_bytes / REPLACED_DIVISOR;
+        if !has_garbage || !self.can_flush() {
             return Ok(());
         }
         // A stalled writer holds this lock while it waits for a worker. The next tick tries again.

@@ -4,13 +4,16 @@
 
 pub(super) mod quarantine;
 mod salvage;
+mod stubs;
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use self::salvage::{Union, UntilCorruption, after_corruption};
-use super::open::{lock_dir, our_files};
+use super::open::directory::{self, Listing};
 use super::tables::table_options;
+use super::tables::values::ValueWriter;
 use super::watermark::Watermark;
 use crate::cache::LruCache;
 use crate::compaction::outputs::{Outputs, SplitLimits};
@@ -18,14 +21,15 @@ use crate::compaction::{Rules, survivors};
 use crate::cursor::Cursor;
 use crate::disk::{Disk, RealDisk};
 use crate::error::{Error, Result};
-use crate::key::{self, Sequence};
+use crate::key::{self, Kind, Sequence};
 use crate::log;
 use crate::memtable::Memtable;
 use crate::names::{self, FileName};
 use crate::options::{LAST_LEVEL, Options};
 use crate::table::{Table, TableBuilder};
-use crate::version::manifest::{self, Manifest};
-use crate::version::{Edit, File, TableEnv, Version};
+use crate::version::manifest::{self, Edits, Manifest};
+use crate::version::values::LASTING;
+use crate::version::{Edit, File, FileMeta, TableEnv, Version};
 
 /// The result of a repair.
 #[derive(Clone, Debug, Default)]
@@ -67,16 +71,18 @@ pub fn repair_on(
 ) -> Result<Repaired> {
     options.validate()?;
     let dir = dir.as_ref();
-    let _guard = lock_dir(&*disk, dir)?;
+    directory::create(&*disk, dir)?;
+    let _guard = directory::lock(&*disk, dir)?;
     let env = TableEnv::new(disk, dir, Arc::new(LruCache::new(options.cache_bytes as u64)));
-    let names = our_files(&*env.disk, dir)?;
-    let next_file =
-        names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
+    let edits = manifest::read(&*env.disk, dir).ok().flatten();
+    let counter = edits.as_ref().map(Edits::next_file);
+    let Listing { names, next_file } = directory::list(&*env.disk, dir, counter)?;
     let salvage = Salvage {
         env: &env,
         options,
         next_file,
         sources: Vec::new(),
+        value_tables: Vec::new(),
         corrupt: Vec::new(),
         last: 0,
         watermark: Watermark::default(),
@@ -90,6 +96,8 @@ struct Salvage<'a> {
     options: &'a Options,
     next_file: u64,
     sources: Vec<Box<dyn Cursor + Send>>,
+    /// Read only for the values of the stubs in `sources`.
+    value_tables: Vec<(usize, FileMeta)>,
     corrupt: Vec<PathBuf>,
     /// The highest sequence number found.
     last: Sequence,
@@ -101,9 +109,9 @@ impl Salvage<'_> {
     fn run(mut self, names: &[(String, FileName)]) -> Result<Repaired> {
         let version = self.version();
         let in_use = |number: u64| {
-            version
-                .as_ref()
-                .is_none_or(|version| version.files().any(|(_, file)| file.meta.number == number))
+            version.as_ref().is_none_or(|version| {
+                version.all_files().any(|(_, file)| file.meta.number == number)
+            })
         };
         let (first_log, flushed) =
             version.as_ref().map_or((0, 0), |version| (version.log_number, version.flushed));
@@ -120,7 +128,7 @@ impl Salvage<'_> {
         }
         if let Some(version) = &version {
             self.last = self.last.max(version.flushed);
-            for (_, file) in version.files() {
+            for (_, file) in version.all_files() {
                 if !names.iter().any(|(_, name)| *name == FileName::Table(file.meta.number)) {
                     self.done.problems.push(Error::corruption(
                         &file.path(),
@@ -166,7 +174,6 @@ impl Salvage<'_> {
         }
         let mut version = Version::empty();
         for (offset, edit) in &edits.edits {
-            self.next_file = self.next_file.max(edit.next_file);
             match version.apply(edit, |meta| File::new(meta.clone(), self.env)) {
                 Ok(next) => version = next,
                 Err(what) => {
@@ -190,15 +197,23 @@ impl Salvage<'_> {
                 return Ok(());
             }
         };
+        // A value table has deleted values but no tombstones, so its keys would come back to life.
+        let holds_values = table.properties().holds_values;
         match table.verify() {
             Ok(()) => self.done.tables += 1,
             Err(error @ Error::MissingFeature { .. }) => return Err(error),
             Err(error) => {
-                self.sources.push(Box::new(after_corruption(&table)));
+                if !holds_values {
+                    self.sources.push(Box::new(after_corruption(&table)));
+                }
                 self.mark_corrupt(path, error);
             }
         }
-        self.sources.push(Box::new(UntilCorruption::of(&table)));
+        if holds_values {
+            self.value_tables.push((LASTING, stubs::describe(number, &table)));
+        } else {
+            self.sources.push(Box::new(UntilCorruption::of(&table)));
+        }
         Ok(())
     }
 
@@ -246,28 +261,25 @@ impl Salvage<'_> {
         self.corrupt.push(path);
     }
 
-    fn new_number(&mut self) -> u64 {
-        self.next_file += 1;
-        self.next_file - 1
-    }
-
     /// Writes all salvaged entries to the last level, and installs a new manifest.
     fn write(&mut self, version: Option<Version>) -> Result<()> {
         let version = version.unwrap_or_else(Version::empty);
         let options = table_options(self.options, &version, LAST_LEVEL);
-        let (env, mut next_file) = (self.env.clone(), self.next_file);
-        let splits = SplitLimits {
-            table_bytes: self.options.target_file_bytes,
-            below: &[],
-            overlap: u64::MAX,
-            cleaned: 0,
-        };
-        let mut outputs = Outputs::new(splits, || {
-            next_file += 1;
-            let number = next_file - 1;
-            let path = names::table(&env.dir, number);
-            Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
-        });
+        let env = self.env;
+        let next_file = Cell::new(self.next_file);
+        let new_number = || next_file.replace(next_file.get() + 1);
+        let mut outputs =
+            Outputs::new(SplitLimits::by_size(self.options.target_file_bytes), || {
+                let number = new_number();
+                let path = names::table(&env.dir, number);
+                Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
+            });
+        let added = Edit { added: std::mem::take(&mut self.value_tables), ..Edit::default() };
+        let old_values = Version::empty().apply(&added, |meta| File::new(meta.clone(), env));
+        let old_values = old_values.expect("value tables may overlap");
+        let mut values = ValueWriter::new(env, self.options, &version, &new_number);
+        let mut put = Vec::new();
+        let mut has_lost_values = false;
         let mut union = Union::new(std::mem::take(&mut self.sources));
         union.first()?;
         let rules = Rules {
@@ -282,17 +294,33 @@ impl Salvage<'_> {
             &rules,
             |_| true,
             |internal, value| {
+                let (user_key, trailer) = key::split(internal);
+                *last = (*last).max(trailer >> 8);
+                if trailer as u8 == Kind::Stub as u8 {
+                    let Some(value) = stubs::salvage_value(&old_values, user_key, trailer >> 8)?
+                    else {
+                        has_lost_values = true;
+                        return Ok(());
+                    };
+                    put.clear();
+                    key::encode(user_key, trailer >> 8, Kind::Put, &mut put);
+                    values.add(LASTING, &put, &value)?;
+                }
                 *keys += 1;
-                *last = (*last).max(key::split(internal).1 >> 8);
                 outputs.add(internal, value)
             },
         )?;
         let tables = outputs.finish()?;
-        self.next_file = next_file;
-        let number = self.new_number();
+        if has_lost_values {
+            let what = "keys were left out because their values are unreadable or gone";
+            self.done.problems.push(Error::corruption(&env.dir, 0, what));
+        }
+        let value_tables = values.finish()?;
+        let number = new_number();
         let mut whole =
             Edit { next_file: number + 1, log_number: 0, flushed: self.last, ..Edit::default() };
-        whole.added = tables.into_iter().map(|meta| (LAST_LEVEL, meta)).collect();
+        whole.added =
+            tables.into_iter().map(|meta| (LAST_LEVEL, meta)).chain(value_tables).collect();
         let (disk, dir) = (&*self.env.disk, &*self.env.dir);
         Manifest::create(disk, dir, number, &whole, self.options.memtable_bytes as u64).map(|_| ())
     }

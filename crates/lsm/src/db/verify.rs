@@ -47,13 +47,14 @@ impl Engine {
             if is_cancelled.get() { Err(Error::Invalid("the check was cancelled")) } else { Ok(()) }
         };
         let version = self.views.load().version.clone();
-        let numbers: Vec<u64> = version.files().map(|(_, file)| file.meta.number).collect();
+        let numbers: Vec<u64> = version.all_files().map(|(_, file)| file.meta.number).collect();
         drop(version);
         let mut checked = Checked::default();
         for number in numbers {
             // Reference one file at a time: holding the version would keep all its files on disk.
             let find = |(_, file): &(usize, &Arc<File>)| file.meta.number == number;
-            let file = self.views.load().version.files().find(find).map(|(_, file)| file.clone());
+            let file =
+                self.views.load().version.all_files().find(find).map(|(_, file)| file.clone());
             let Some(file) = file else { continue };
             match file.table().and_then(|table| table.verify_at(&mut pace)) {
                 Ok(()) => {
@@ -73,8 +74,8 @@ impl Engine {
     pub(crate) fn metrics(&self) -> Metrics {
         let view = self.views.load();
         let mut metrics = self.counters.metrics();
-        for (level, file) in view.version.files() {
-            let level = &mut metrics.levels[level];
+        for (level, file) in view.version.all_files() {
+            let level = metrics.levels.get_mut(level).unwrap_or(&mut metrics.value_tables);
             level.tables += 1;
             level.bytes += file.meta.size;
             level.entries += file.meta.entries;
@@ -89,6 +90,7 @@ impl Engine {
         metrics.snapshots = self.snapshots.len() as u64;
         metrics.dropped_ranges = view.version.dropped.len() as u64;
         metrics.reclaimable_bytes = self.reclaimer.reclaimable_bytes.load(Ordering::Relaxed);
+        metrics.dead_value_bytes = self.reclaimer.dead_value_bytes.load(Ordering::Relaxed);
         metrics.debt = self.pressures.debt();
         metrics
     }

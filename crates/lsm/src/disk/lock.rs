@@ -1,7 +1,6 @@
 //! File locks that can tell whether their holder is this process. The operating system decides who
 //! gets a lock; the list kept here only explains a refusal.
 
-use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -11,8 +10,8 @@ use std::sync::{Mutex, PoisonError};
 /// A device and an inode, which are the same for all paths to a file.
 type FileId = (u64, u64);
 
-/// The files that this process has locked. Locks are taken and released under this mutex.
-static HELD: Mutex<BTreeSet<FileId>> = Mutex::new(BTreeSet::new());
+/// The file of each lock of this process. Locks are taken and released under this mutex.
+static HELD: Mutex<Vec<FileId>> = Mutex::new(Vec::new());
 
 /// The cause of a refused lock whose holder is this process.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +28,7 @@ impl HeldHere {
     }
 }
 
-/// An exclusive lock. It is released when the file is closed, even if the process is killed.
+/// A lock. It is released when the file is closed, even if the process is killed.
 pub(super) struct FileLock {
     file: Option<File>,
     id: FileId,
@@ -39,12 +38,20 @@ impl FileLock {
     pub(super) fn take(path: &Path) -> io::Result<Self> {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        Self::lock(file, File::try_lock)
+    }
+
+    pub(super) fn share(path: &Path) -> io::Result<Self> {
+        Self::lock(File::open(path)?, File::try_lock_shared)
+    }
+
+    fn lock(file: File, try_lock: fn(&File) -> Result<(), TryLockError>) -> io::Result<Self> {
         let metadata = file.metadata()?;
         let id = (metadata.dev(), metadata.ino());
         let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
-        match file.try_lock() {
+        match try_lock(&file) {
             Ok(()) => {
-                held.insert(id);
+                held.push(id);
                 Ok(Self { file: Some(file), id })
             }
             Err(TryLockError::WouldBlock) if held.contains(&id) => Err(HeldHere::error()),
@@ -58,6 +65,8 @@ impl Drop for FileLock {
     fn drop(&mut self) {
         let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
         drop(self.file.take());
-        held.remove(&self.id);
+        if let Some(position) = held.iter().position(|id| *id == self.id) {
+            held.swap_remove(position);
+        }
     }
 }

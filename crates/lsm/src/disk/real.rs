@@ -4,7 +4,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::lock::FileLock;
@@ -25,6 +25,12 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
+        disable_readahead(&file);
+        Ok(Arc::new(RealFile { file }))
+    }
+
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let file = File::open(path)?;
         disable_readahead(&file);
         Ok(Arc::new(RealFile { file }))
     }
@@ -65,6 +71,19 @@ impl Disk for RealDisk {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         Ok(Box::new(FileLock::take(path)?))
     }
+
+    fn lock_shared(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        match FileLock::share(path) {
+            Ok(lock) => Ok(Box::new(lock)),
+            // A checkpoint has no such file until it is opened for writing.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Box::new(())),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn absolute(&self, path: &Path) -> io::Result<PathBuf> {
+        std::path::absolute(here_if_empty(path))
+    }
 }
 
 /// The parent of a bare file name is the empty path, which means the current directory.
@@ -89,6 +108,12 @@ impl DiskFile for RealFile {
         read_nowait(&self.file, buffer, offset)
     }
 
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    fn will_read(&self, offset: u64, len: usize) {
+        let len = std::num::NonZero::new(len as u64);
+        let _ = rustix::fs::fadvise(&self.file, offset, len, rustix::fs::Advice::WillNeed);
+    }
+
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         match parts {
             // The common case. For small writes, the kernel's cost of copying and checking an iovec
@@ -104,6 +129,10 @@ impl DiskFile for RealFile {
     /// fail on a full disk, which is handled like any other error.
     fn allocate(&self, len: u64) -> io::Result<()> {
         if self.len()? >= len { Ok(()) } else { preallocate(&self.file, len) }
+    }
+
+    fn extend(&self, len: u64) -> io::Result<()> {
+        if self.len()? >= len { Ok(()) } else { self.file.set_len(len) }
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {

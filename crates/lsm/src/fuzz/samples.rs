@@ -11,6 +11,7 @@ use crate::names;
 use crate::options::Compression;
 use crate::table::{TableBuilder, TableOptions};
 use crate::version::manifest::Manifest;
+use crate::version::values::LASTING;
 use crate::version::{Dropped, Edit, FileMeta};
 
 const WORKS: &str = "the simulated disk has free space";
@@ -53,6 +54,10 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     samples.push(("footer", [&[0], sections, &footer[..32]].concat()));
     samples.extend([("directory", parts.directory()), ("index", parts.index())]);
     samples.extend([("properties", parts.properties), ("filter", parts.filter)]);
+    // Three stubs with their values, a dead value, and a tombstone.
+    let stubs =
+        [[0, 1, 1, 18], [1, 1, 1, 80], [0, 2, 2, 26], [2, 2, 2, 80], [0, 3, 2, 18], [3, 3, 2, 40]];
+    samples.push(("values", [stubs.as_flattened(), &[1, 4, 1, 80, 0, 4, 3, 0]].concat()));
     samples
 }
 
@@ -125,7 +130,7 @@ fn edit(number: u64) -> Edit {
         log_number: number,
         flushed: number,
         removed: if number == 2 { vec![(1, 1)] } else { Vec::new() },
-        added: vec![(1, meta(number))],
+        added: vec![(1, meta(number)), (LASTING, meta(number + 10))],
         dropped: (number == 5).then(|| vec![Dropped { end: None, ..dropped.clone() }, dropped]),
     }
 }
@@ -156,11 +161,16 @@ fn table(compression: Compression, entries: u64, filter_bits: u8, block_bytes: u
     for number in 0..entries {
         let (user_key, kind) = (
             format!("key{:04}", number / 3),
-            if number % 7 == 2 { Kind::Delete } else { Kind::Put },
+            match number % 7 {
+                2 => Kind::Delete,
+                4 => Kind::Stub,
+                _ => Kind::Put,
+            },
         );
         let mut internal = Vec::new();
         key::encode(user_key.as_bytes(), 1000 - number, kind, &mut internal);
-        let value = if kind == Kind::Put { vec![b'v'; number as usize % 10] } else { Vec::new() };
+        let value =
+            if kind != Kind::Delete { vec![b'v'; number as usize % 10] } else { Vec::new() };
         builder.add(&internal, &value).expect(WORKS);
     }
     builder.finish().expect(WORKS);

@@ -17,7 +17,7 @@ struct Head {
 
 /// Whether all sources are at or after the current entry, or at or before it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Direction {
+pub(crate) enum Direction {
     Forward,
     Backward,
 }

@@ -5,13 +5,20 @@ use core::iter::FusedIterator;
 use std::sync::Arc;
 
 use super::bounds::Edges;
+use super::merge::Direction;
+use super::skips::Skips;
 use super::snapshot::SnapshotCursor;
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key::Sequence;
-use crate::table::Scan;
+use crate::table::{Scan, Value};
 
 type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
+
+/// Finds the values of the stubs that a scan meets.
+pub(crate) trait StubReader: Send {
+    fn read(&mut self, key: &[u8], sequence: Sequence, direction: Direction) -> Result<Value>;
+}
 
 /// A double-ended iterator over a key range at one point in time, in ascending key order.
 ///
@@ -24,6 +31,10 @@ type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 pub struct Range {
     cursor: SnapshotCursor<Box<dyn Cursor + Send>, Skip>,
     scan: Arc<Scan>,
+    stubs: Option<Box<dyn StubReader>>,
+    /// The value of the last stub.
+    value: Option<Value>,
+    skips: Option<Arc<Skips>>,
 }
 
 impl Range {
@@ -34,7 +45,35 @@ impl Range {
         skip: Skip,
         scan: Arc<Scan>,
     ) -> Self {
-        Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip), scan }
+        let cursor = SnapshotCursor::new(cursor, snapshot, range, skip);
+        Self { cursor, scan, stubs: None, value: None, skips: None }
+    }
+
+    /// Connects the range to its database.
+    pub(crate) fn attached(mut self, stubs: Box<dyn StubReader>, skips: Arc<Skips>) -> Self {
+        self.stubs = Some(stubs);
+        self.skips = Some(skips);
+        self
+    }
+
+    #[inline]
+    fn step(&mut self, direction: Direction) -> Result<Option<(&[u8], &[u8])>> {
+        self.value = None;
+        if !self.cursor.step(direction)? {
+            return Ok(None);
+        }
+        if let Some(sequence) = self.cursor.stub() {
+            let (key, _) = self.cursor.entry().expect("the step has found an entry");
+            let stubs = self.stubs.as_mut().expect("only a database has stubs");
+            let value = stubs.read(key, sequence, direction);
+            self.value = Some(value.inspect_err(|_| self.cursor.fail())?);
+        }
+        let (key, stored) = self.cursor.entry().expect("the step has found an entry");
+        let value = self.value.as_deref().unwrap_or(stored);
+        if direction == Direction::Forward {
+            self.scan.advance(key.len() + value.len());
+        }
+        Ok(Some((key, value)))
     }
 
     /// Announces that only about `bytes` more of keys and values will be taken from the front, so
@@ -49,7 +88,7 @@ impl Range {
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
     pub fn next_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        Ok(self.cursor.next()?.inspect(|(key, value)| self.scan.advance(key.len() + value.len())))
+        self.step(Direction::Forward)
     }
 
     /// Returns the next key and value from the back.
@@ -57,7 +96,7 @@ impl Range {
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
     pub fn next_back_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        self.cursor.next_back()
+        self.step(Direction::Backward)
     }
 
     /// Moves the front to the first key in the range at or after `key`, backwards if necessary.
@@ -72,6 +111,14 @@ impl Range {
     /// happens on the next read.
     pub fn seek_back(&mut self, key: impl AsRef<[u8]>) {
         self.cursor.seek_back(key.as_ref());
+    }
+}
+
+impl Drop for Range {
+    fn drop(&mut self) {
+        if let Some(skips) = self.skips.as_ref().filter(|_| self.cursor.skipped().entries > 0) {
+            skips.report(self.cursor.skipped());
+        }
     }
 }
 

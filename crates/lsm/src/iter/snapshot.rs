@@ -5,13 +5,17 @@
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::iter::bounds::{Edge, EdgeKind, Edges};
+use crate::iter::merge::Direction;
+use crate::iter::skips::Skipped;
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 
 /// Number of versions of one key to step over before seeking instead. A step is about ten times
 /// cheaper than a seek, so the cost is always within about twice the optimum.
 const STEPS: usize = 12;
+/// Runs of invisible entries are counted in units of this many.
+const SKIPPED_UNIT: u64 = 32;
 /// The trailers that sort before and after all versions of a key.
-const NEWEST: (Sequence, Kind) = (LAST_SEQUENCE, Kind::Put);
+const NEWEST: (Sequence, Kind) = (LAST_SEQUENCE, Kind::SEEK);
 const OLDEST: (Sequence, Kind) = (0, Kind::Delete);
 
 /// The position of the underlying cursor.
@@ -42,6 +46,9 @@ pub(crate) struct SnapshotCursor<C, S> {
     target: Vec<u8>,
     /// The value last yielded from the back. Its key is the upper bound of `remaining`.
     value: Vec<u8>,
+    /// The sequence number of the entry last yielded, if that is a stub.
+    stub: Option<Sequence>,
+    skipped: Skipped,
 }
 
 impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
@@ -59,27 +66,47 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             state: CursorState::Unpositioned,
             target,
             value,
+            stub: None,
+            skipped: Skipped::default(),
         }
     }
 
-    /// Returns the next entry from the front, until the ends meet.
+    /// Moves on from one end, and returns whether there is another [entry](Self::entry) before the
+    /// ends meet.
+    pub(crate) fn step(&mut self, direction: Direction) -> Result<bool> {
+        let moved = match direction {
+            Direction::Forward => self.advance(),
+            Direction::Backward => self.retreat(),
+        };
+        moved.inspect_err(|_| self.fail())
+    }
+
+    /// Returns the key and the value or stub that the last step has found.
+    pub(crate) fn entry(&self) -> Option<(&[u8], &[u8])> {
+        match self.state {
+            CursorState::Back => Some((&self.remaining.upper.key, &self.value)),
+            _ => self.cursor.entry().map(|(internal, value)| (key::split(internal).0, value)),
+        }
+    }
+
+    /// Returns the sequence number of that entry, if it is a stub.
+    pub(crate) fn stub(&self) -> Option<Sequence> {
+        self.stub
+    }
+
+    /// Returns the long runs of invisible entries so far.
+    pub(crate) fn skipped(&self) -> &Skipped {
+        &self.skipped
+    }
+
+    #[cfg(test)]
     pub(crate) fn next(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        match self.advance() {
-            Ok(true) => {
-                Ok(self.cursor.entry().map(|(internal, value)| (key::split(internal).0, value)))
-            }
-            Ok(false) => Ok(None),
-            Err(error) => self.fail(error),
-        }
+        Ok(if self.step(Direction::Forward)? { self.entry() } else { None })
     }
 
-    /// Returns the next entry from the back, until the ends meet.
+    #[cfg(test)]
     pub(crate) fn next_back(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        match self.retreat() {
-            Ok(true) => Ok(Some((&self.remaining.upper.key, &self.value))),
-            Ok(false) => Ok(None),
-            Err(error) => self.fail(error),
-        }
+        Ok(if self.step(Direction::Backward)? { self.entry() } else { None })
     }
 
     /// Moves the front to the first key in the range at or after `user_key`, in either direction.
@@ -110,9 +137,9 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         }
     }
 
-    fn fail<T>(&mut self, error: Error) -> Result<T> {
+    /// Ends the iteration after an error.
+    pub(crate) fn fail(&mut self) {
         self.state = CursorState::Failed;
-        Err(error)
     }
 
     /// Moves to the next visible entry from the front.
@@ -123,8 +150,13 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             CursorState::Unpositioned | CursorState::Back => self.position_front()?,
         }
         let mut steps = 0;
+        let mut passed = 0_u64;
         while let Some((internal, _)) = self.cursor.entry() {
             let (user_key, trailer) = key::split(internal);
+            passed += 1;
+            if passed.is_multiple_of(SKIPPED_UNIT) {
+                self.skipped.add(SKIPPED_UNIT, user_key, user_key);
+            }
             let (sequence, kind) = parse(trailer)?;
             // The seek target if stepping takes too long: past a finished key, or the newest
             // visible version.
@@ -133,11 +165,12 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             } else if !self.remaining.is_below_upper(user_key) {
                 return Ok(false);
             } else if sequence > self.snapshot {
-                (self.snapshot, Kind::Put)
+                (self.snapshot, Kind::SEEK)
             } else {
                 self.remaining.lower.set(user_key, EdgeKind::Excluded);
                 steps = 0;
-                if kind == Kind::Put && !(self.skip)(user_key, sequence) {
+                if kind != Kind::Delete && !(self.skip)(user_key, sequence) {
+                    self.stub = (kind == Kind::Stub).then_some(sequence);
                     return Ok(true);
                 }
                 OLDEST
@@ -162,8 +195,13 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             CursorState::Unpositioned | CursorState::Front => self.position_back()?,
         }
         let mut steps = 0;
+        let mut passed = 0_u64;
         while let Some((internal, _)) = self.cursor.entry() {
             let (user_key, _) = key::split(internal);
+            passed += 1;
+            if passed.is_multiple_of(SKIPPED_UNIT) {
+                self.skipped.add(SKIPPED_UNIT, user_key, user_key);
+            }
             if !self.remaining.is_below_upper(user_key) {
                 // A newer version of a key that is already finished.
                 if steps < STEPS {
@@ -179,9 +217,11 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             }
             self.remaining.upper.set(user_key, EdgeKind::Excluded);
             steps = 0;
-            if let Some((sequence, Kind::Put)) = self.newest_visible()?
+            if let Some((sequence, kind)) = self.newest_visible()?
+                && kind != Kind::Delete
                 && !(self.skip)(&self.remaining.upper.key, sequence)
             {
+                self.stub = (kind == Kind::Stub).then_some(sequence);
                 return Ok(true);
             }
         }
@@ -205,7 +245,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             self.value.extend_from_slice(value);
             self.cursor.prev()?;
         }
-        encode(key, (self.snapshot, Kind::Put), &mut self.target);
+        encode(key, (self.snapshot, Kind::SEEK), &mut self.target);
         self.cursor.seek(&self.target)?;
         if let Some((internal, value)) = self.cursor.entry()
             && let (user_key, trailer) = key::split(internal)
@@ -224,7 +264,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         let Edge { key, kind } = &self.remaining.lower;
         let trailer = match kind {
             EdgeKind::Open => return self.cursor.first(),
-            EdgeKind::Included => (self.snapshot, Kind::Put),
+            EdgeKind::Included => (self.snapshot, Kind::SEEK),
             EdgeKind::Excluded => OLDEST,
         };
         encode(key, trailer, &mut self.target);

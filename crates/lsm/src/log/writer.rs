@@ -117,9 +117,13 @@ impl Writer {
             staged: Vec::new(),
         };
         // Recovery expects a multiple of `preallocate`, even of a segment from a run with another.
-        writer
-            .allocate_for(len.max(HEADER as u64).next_multiple_of(writer.preallocate))
-            .map_err(|error| Error::io("allocate", path, error))?;
+        let len = len.max(HEADER as u64).next_multiple_of(writer.preallocate);
+        if first == 1 {
+            // A database that stays empty or small should take little space.
+            writer.file.extend(len).map_err(|error| Error::io("allocate", path, error))?;
+            writer.allocated = len;
+        }
+        writer.allocate_for(len).map_err(|error| Error::io("allocate", path, error))?;
         let header = Header { number, first, synced_upto: synced }.encode();
         writer.file.write_all_at(&[&header], 0).map_err(|error| Error::io("write", path, error))?;
         writer.file.sync().map_err(|error| Error::io("sync", path, error))?;

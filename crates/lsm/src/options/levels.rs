@@ -50,9 +50,16 @@ impl Options {
     pub(crate) fn level_targets(&self, last_level_bytes: u64) -> LevelTargets {
         let (mut bytes, mut base) = ([0; LEVELS], LAST_LEVEL);
         bytes[base] = last_level_bytes.max(self.level_base_bytes);
-        while base > 1 && bytes[base] > self.level_base_bytes.saturating_mul(LONGEST_MERGE) {
-            bytes[base - 1] = (bytes[base] / self.level_multiplier).max(self.level_base_bytes);
-            base -= 1;
+        if bytes[base] > self.level_base_bytes.saturating_mul(LONGEST_MERGE) {
+            // The writes grow with the sum of the ratios, which is least if they are equal.
+            let span = bytes[base] as f64 / self.level_base_bytes as f64;
+            let multiplier = self.level_multiplier as f64;
+            let steps = (1..LAST_LEVEL as i32).find(|steps| multiplier.powi(*steps) >= span);
+            let ratio = steps.map_or(multiplier, |steps| span.powf(1.0 / f64::from(steps)));
+            for _ in 0..steps.unwrap_or(LAST_LEVEL as i32 - 1) {
+                bytes[base - 1] = (bytes[base] as f64 / ratio).round() as u64;
+                base -= 1;
+            }
         }
         LevelTargets { base, bytes }
     }

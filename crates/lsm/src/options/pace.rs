@@ -10,6 +10,13 @@ const LONGEST_DELAY: Duration = Duration::from_secs(1);
 /// Burst size of the token bucket, as the time it takes to earn it.
 const BURST: Duration = Duration::from_millis(100);
 
+/// The debt that delays no write is this many memtables, or this part of the tables if that is more.
+const FREE_DEBT_MEMTABLES: u64 = 8;
+const FREE_DEBT_DIVISOR: u64 = 10;
+/// The pressure of such debt would reach 1 at this multiple, but stays below the limit.
+const FULL_DEBT_MULTIPLE: f64 = 3.0;
+const MAX_SPACE_PRESSURE: f64 = 0.9;
+
 /// The backlog of background work.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pressure {
@@ -19,6 +26,10 @@ pub(crate) struct Pressure {
     pub(crate) memtable_bytes: usize,
     /// Bytes that compactions must rewrite before all levels meet their targets.
     pub(crate) debt_bytes: u64,
+    /// The garbage in the value tables that are due for a rewrite.
+    pub(crate) garbage_bytes: u64,
+    /// Bytes in the last level and in value tables.
+    pub(crate) stored_bytes: u64,
 }
 
 /// The throttling to apply before a write, from the weakest.
@@ -52,18 +63,24 @@ impl Options {
         }
     }
 
-    /// Returns the highest of the L0, debt and memtable pressures: 0 at the slowdown threshold, and
-    /// 1 at the stop threshold.
+    /// Returns the highest of the L0, debt, space and memtable pressures: 0 at the slowdown
+    /// threshold, and 1 at the stop threshold.
     fn pressure(&self, now: &Pressure) -> f64 {
         let part = |at: f64, slow: f64, stop: f64| ((at - slow) / (stop - slow)).clamp(0.0, 1.0);
         let tables = part(now.l0_tables as f64, self.l0_slow as f64, self.l0_stop as f64);
         let debt =
             part(now.debt_bytes as f64, self.debt_slow_bytes as f64, self.debt_stop_bytes as f64);
+        // Debt takes disk space, so it is kept in proportion to the data. That never stalls a
+        // write: the garbage is only an estimate, and a large delete creates debt at once.
+        let free = (self.memtable_bytes as u64).saturating_mul(FREE_DEBT_MEMTABLES);
+        let free = free.max(now.stored_bytes / FREE_DEBT_DIVISOR) as f64;
+        let owed = now.debt_bytes as f64 + now.garbage_bytes as f64;
+        let space = part(owed, free, FULL_DEBT_MULTIPLE * free).min(MAX_SPACE_PRESSURE);
         // Flushes are keeping up as long as there is space for another full memtable.
         let memtable = self.memtable_bytes as f64;
         let all = memtable * self.memtables as f64;
         let memtables = part(now.memtable_bytes as f64, all - memtable, all);
-        tables.max(debt).max(memtables)
+        tables.max(debt).max(space).max(memtables)
     }
 }
 

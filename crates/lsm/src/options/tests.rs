@@ -52,6 +52,8 @@ fn the_documentation_states_the_defaults() {
         workers,
         file_growth,
         open_tables,
+        min_separated_bytes,
+        value_compression,
     );
     let table: Vec<(&str, &str)> = include_str!("../options.rs")
         .lines()
@@ -73,6 +75,7 @@ fn each_limit_is_checked_and_named() {
         (options().memtable_bytes(4095), "memtable_bytes"),
         (options().file_growth(0), "file_growth"),
         (options().open_tables(Some(3)), "open_tables"),
+        (options().min_separated_bytes(Some(63)), "min_separated_bytes"),
         (options().memtables(1), "memtables"),
         (options().block_bytes(255), "block_bytes"),
         (options().block_bytes((1 << 20) + 1), "block_bytes"),
@@ -109,8 +112,8 @@ fn level_targets_scale_with_the_last_level() {
     assert_eq!(targets(0), of(6, &[256 * MIB]));
     assert_eq!(targets(GIB), of(6, &[GIB]));
     assert_eq!(targets(2 * GIB), of(5, &[256 * MIB, 2 * GIB]));
-    assert_eq!(targets(10 * GIB), of(5, &[GIB, 10 * GIB]));
-    assert_eq!(targets(50 * GIB), of(4, &[512 * MIB, 5 * GIB, 50 * GIB]));
+    assert_eq!(targets(4 * GIB), of(4, &[256 * MIB, GIB, 4 * GIB]));
+    assert_eq!(targets(25 * GIB), of(4, &[256 * MIB, 2560 * MIB, 25 * GIB]));
     assert_eq!(targets(u64::MAX).base, 1);
 }
 
@@ -121,7 +124,8 @@ fn upper_levels_stay_a_small_part_of_the_data() {
         let last = (10f64.powf(6.0 + f64::from(step) / 40.0)) as u64;
         let targets = options.level_targets(last);
         let upper: u64 = targets.bytes[..LAST_LEVEL].iter().sum();
-        assert!(upper as f64 <= last as f64 * 0.26, "{targets:?}");
+        // The most is just above ten times the base size, where two ratios of 3.2 replace one.
+        assert!(upper as f64 <= last as f64 * 0.42, "{targets:?}");
         for level in targets.base + 1..LEVELS {
             assert!(
                 targets.bytes[level]
@@ -200,6 +204,7 @@ fn throttling_is_smooth_and_converges_on_background_throughput() {
         Box::new(|at| Pressure { l0_tables: 12 + at * 24 / 1000, ..Pressure::default() }),
         Box::new(|at| Pressure {
             debt_bytes: (16 * 1000 + 48 * at as u64) * GIB / 1000,
+            stored_bytes: 1000 * GIB,
             ..Pressure::default()
         }),
         Box::new(|at| Pressure {
@@ -225,7 +230,11 @@ fn throttling_is_smooth_and_converges_on_background_throughput() {
         assert!(at(999) <= 1.0);
     }
     assert_eq!(
-        options.pace(&Pressure { l0_tables: 12, memtable_bytes: 128 << 20, debt_bytes: 0 }, 0, 1),
+        options.pace(
+            &Pressure { l0_tables: 12, memtable_bytes: 128 << 20, ..Pressure::default() },
+            0,
+            1
+        ),
         Pace::Free
     );
 }
@@ -250,4 +259,17 @@ fn a_token_bucket_keeps_the_rate_and_lets_a_burst_pass() {
     assert_eq!(TokenBucket::new(None).take(now, u64::MAX), Duration::ZERO);
     let mut bucket = TokenBucket::new(Some(1));
     assert!(bucket.take(now, u64::MAX) > now && bucket.take(now, u64::MAX) > now, "no overflow");
+}
+
+#[test]
+fn debt_is_kept_in_proportion_to_the_data_without_a_stall() {
+    let pace = |debt_bytes, garbage_bytes, stored_bytes| {
+        let pressure = Pressure { debt_bytes, garbage_bytes, stored_bytes, ..Pressure::default() };
+        Options::default().pace(&pressure, MIB, 1000)
+    };
+    assert_eq!(pace(256 * MIB, 256 * MIB, GIB), Pace::Free);
+    assert!(matches!(pace(GIB, 0, GIB), Pace::Delay(_)));
+    assert_eq!(pace(0, GIB, GIB), pace(GIB, 0, GIB));
+    assert_eq!(pace(GIB, 0, 10 * GIB), Pace::Free);
+    assert!(matches!(pace(GIB, 1000 * GIB, GIB), Pace::Delay(_)));
 }

@@ -113,6 +113,14 @@ impl TableBuilder {
         Self { cache: Some(cache), ..self }
     }
 
+    /// Makes this a value table.
+    pub(crate) fn holding_values(mut self) -> Self {
+        self.properties.holds_values = true;
+        #[cfg(feature = "zstd")]
+        self.framer.favour_speed();
+        self
+    }
+
     /// Appends an entry. Internal keys must be strictly ascending.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! A bidirectional table cursor, with readahead for forward scans.
 
 mod scan;
+mod values;
 
 use core::ops::Range;
 use std::sync::Arc;

@@ -47,6 +47,8 @@ pub(super) struct Framer {
     compression: Compression,
     #[cfg(feature = "zstd")]
     zstd: Option<zstd::bulk::Compressor<'static>>,
+    #[cfg(feature = "zstd")]
+    zstd_level: i32,
 }
 
 impl Framer {
@@ -56,7 +58,15 @@ impl Framer {
             compression,
             #[cfg(feature = "zstd")]
             zstd: None,
+            #[cfg(feature = "zstd")]
+            zstd_level: ZSTD_LEVEL,
         }
+    }
+
+    /// Selects the fastest regular level of zstd, for tables that writers may be waiting for.
+    #[cfg(feature = "zstd")]
+    pub(super) fn favour_speed(&mut self) {
+        self.zstd_level = 1;
     }
 
     /// Appends a frame for `raw`, to be written at `offset` in the file. Returns the stored length.
@@ -92,7 +102,7 @@ impl Framer {
                 into.resize(start + zstd::zstd_safe::compress_bound(raw.len()), 0);
                 let compressor = match &mut self.zstd {
                     Some(compressor) => compressor,
-                    none => none.insert(zstd::bulk::Compressor::new(ZSTD_LEVEL).ok()?),
+                    none => none.insert(zstd::bulk::Compressor::new(self.zstd_level).ok()?),
                 };
                 (ZSTD, compressor.compress_to_buffer(raw, &mut into[start..]).ok()?)
             }

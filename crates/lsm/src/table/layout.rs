@@ -78,6 +78,11 @@ impl Source {
         is_small.then(|| self.unframe(bytes, handle.offset)).transpose()
     }
 
+    /// Announces the read of a frame.
+    pub(super) fn will_read(&self, handle: Handle) -> Result<()> {
+        self.file.with(&self.path, |file| file.will_read(handle.offset, handle.frame_bytes()))
+    }
+
     /// Converts a decoder error to an [`Error`] with the file and offset.
     pub(super) fn check<T>(&self, offset: u64, checked: Checked<T>) -> Result<T> {
         checked.map_err(|corruption| match corruption {

@@ -20,7 +20,12 @@ pub(crate) struct Properties {
     /// The first and the last internal key.
     pub(crate) smallest: Vec<u8>,
     pub(crate) largest: Vec<u8>,
+    /// Marks a value table. Its entries may be outdated or deleted, and only the tree tells which.
+    pub(crate) holds_values: bool,
 }
+
+/// Ends the properties of a value table.
+const VALUE_TABLE_MARK: u64 = 1;
 
 impl Properties {
     /// Returns the properties of an empty table.
@@ -35,6 +40,7 @@ impl Properties {
             blocks: 0,
             smallest: Vec::new(),
             largest: Vec::new(),
+            holds_values: false,
         }
     }
 
@@ -49,7 +55,8 @@ impl Properties {
         self.value_bytes += value.len() as u64;
     }
 
-    /// Encodes the numbers in field order, followed by the two length-prefixed keys.
+    /// Encodes the numbers in field order, followed by the two length-prefixed keys, and by a
+    /// mark if this is a value table.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let numbers = [
@@ -65,6 +72,9 @@ impl Properties {
         for internal in [&self.smallest, &self.largest] {
             varint::put(internal.len() as u64, &mut bytes);
             bytes.extend_from_slice(internal);
+        }
+        if self.holds_values {
+            varint::put(VALUE_TABLE_MARK, &mut bytes);
         }
         bytes
     }
@@ -97,6 +107,10 @@ impl Properties {
             }
         };
         let (smallest, largest) = (internal()?, internal()?);
+        let holds_values = reader.left() > 0;
+        if holds_values && reader.number()? != VALUE_TABLE_MARK {
+            return Err(Corruption("the properties of a table have an unknown mark"));
+        }
         reader.end()?;
         let valid = entries > 0 && tombstones <= entries && smallest_sequence <= largest_sequence;
         if !valid
@@ -115,6 +129,7 @@ impl Properties {
             blocks,
             smallest,
             largest,
+            holds_values,
         })
     }
 }

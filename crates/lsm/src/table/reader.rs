@@ -138,9 +138,7 @@ impl Table {
         hash: u64,
         at_or_below: Sequence,
     ) -> Search<'a> {
-        // `Put` is the highest kind, so this trailer sorts first among the versions at or below
-        // `at_or_below`.
-        let trailer = key::trailer(at_or_below, Kind::Put);
+        let trailer = key::trailer(at_or_below, Kind::SEEK);
         let partition = self.0.layout.directory.separators.find(user_key, trailer);
         if let Some(Held::Pinned(partition)) = self.0.partitions.get(partition) {
             partition.prefetch(hash);

@@ -32,7 +32,9 @@ impl Table {
     /// Fails on corruption, I/O errors and errors from `pace`.
     pub(crate) fn verify_at(&self, pace: &mut dyn FnMut(u64) -> Result<()>) -> Result<()> {
         let layout = Layout::read(self.0.layout.source.duplicate())?;
-        let (entries, found) = (BlockCursor::default(), Properties::empty());
+        let entries = BlockCursor::default();
+        let holds_values = layout.properties.holds_values;
+        let found = Properties { holds_values, ..Properties::empty() };
         let mut check = Check { layout: &layout, pace, entries, found };
         for (number, location) in layout.directory.locations.iter().enumerate() {
             check.partition(number, &layout.read_partition(location)?)?;

@@ -11,12 +11,14 @@
 //! range   = id, sequence: 8 bytes each, start key, 0 | 1 and end key
 //! key     = length: 4 bytes, bytes;   count = 4 bytes;   all numbers are little-endian
 //! ```
+//!
+//! Levels 7 and 8 stand for the [value tables](super::values).
 
 use super::FileMeta;
 use super::dropped::Dropped;
+use super::values::ALL_LEVELS;
 use crate::key::{LAST_SEQUENCE, Sequence, TRAILER};
 use crate::names::FILE_NUMBER_LIMIT;
-use crate::options::LEVELS;
 
 /// The difference between one version and the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -140,7 +142,7 @@ impl<'a> Input<'a> {
     }
 
     fn level(&mut self) -> Option<usize> {
-        self.byte().map(usize::from).filter(|level| *level < LEVELS)
+        self.byte().map(usize::from).filter(|level| *level < ALL_LEVELS)
     }
 
     fn key(&mut self) -> Option<Box<[u8]>> {

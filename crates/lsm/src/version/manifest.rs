@@ -46,6 +46,13 @@ pub(crate) struct Edits {
     pub(crate) edits: Vec<(u64, Edit)>,
 }
 
+impl Edits {
+    /// Returns a number above those of all files that were in use at the last edit.
+    pub(crate) fn next_file(&self) -> u64 {
+        self.edits.iter().map(|(_, edit)| edit.next_file).fold(1, u64::max)
+    }
+}
+
 impl Manifest {
     /// Durably writes a new manifest that starts with the full snapshot `whole`, and makes it
     /// current. It is due for a rewrite once the appended edits exceed its initial size plus

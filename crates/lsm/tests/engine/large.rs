@@ -7,13 +7,13 @@ use std::time::Duration;
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Db, Durability, Error, Runner};
 
-use crate::support::{Model, Random, everything, is_table, open, table_reads, tiny};
+use crate::support::{Model, Random, everything, is_table, open, table_reads, tiny, tiny_for};
 
 const KEYS: u64 = 2000;
 
 fn entries(first: u64, count: u64, random: &mut Random) -> Model {
     let keys = (first..first + count).map(|number| format!("key/{number:04}").into_bytes());
-    keys.map(|key| (key, random.value(60))).collect()
+    keys.map(|key| (key, random.value(100))).collect()
 }
 
 fn slices(entries: &Model) -> Vec<(&[u8], &[u8])> {
@@ -43,7 +43,8 @@ fn backfills_agree_with_a_model_beside_writes_drops_and_crashes() {
     for seed in 0..6 {
         let mut random = Random::new(seed);
         let mut disk = SimDisk::new(seed);
-        let mut db = open(&disk, Path::new("db")).unwrap();
+        let open = |disk: &SimDisk| Db::open_on(disk.clone(), "db", tiny_for(seed), Runner::Manual);
+        let mut db = open(&disk).unwrap();
         let mut model = Model::new();
         for _ in 0..30 {
             let new = entries(random.below(KEYS), 80, &mut random);
@@ -62,7 +63,7 @@ fn backfills_agree_with_a_model_beside_writes_drops_and_crashes() {
             churn(&db, &mut model, 60, &mut random);
             if random.one_in(8) {
                 disk = disk.crash(seed);
-                db = open(&disk, Path::new("db")).unwrap();
+                db = open(&disk).unwrap();
             }
             assert!(everything(&db).unwrap() == model, "seed {seed}");
             for (key, value) in &model {

@@ -3,6 +3,7 @@
 
 mod bits;
 mod crash;
+mod directory;
 mod faults;
 mod features;
 mod large;
@@ -15,3 +16,4 @@ mod space;
 mod support;
 mod threads;
 mod torn_tails;
+mod values;

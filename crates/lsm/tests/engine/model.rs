@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use kvorum_lsm::disk::sim::SimDisk;
-use kvorum_lsm::{Batch, Db, Durability, Snapshot};
+use kvorum_lsm::{Batch, Db, Durability, Runner, Snapshot};
 
-use crate::support::{Model, Random, collect, everything, open};
+use crate::support::{Model, Random, collect, everything, tiny_for};
 
 fn owned(entry: Option<(&Vec<u8>, &Vec<u8>)>) -> Option<(Vec<u8>, Vec<u8>)> {
     entry.map(|(key, value)| (key.clone(), value.clone()))
@@ -35,7 +35,8 @@ fn run(seed: u64, operations: u64, keys: u64) {
     let random = &mut Random::new(seed);
     let disk = SimDisk::new(seed);
     let dir = Path::new("db");
-    let mut db = open(&disk, dir).unwrap();
+    let open = || Db::open_on(disk.clone(), dir, tiny_for(seed), Runner::Manual).unwrap();
+    let mut db = open();
     let mut model = Model::new();
     let mut snapshots: Vec<(Snapshot, Model)> = Vec::new();
     assert_eq!((db.first().unwrap(), db.last().unwrap()), (None, None));
@@ -106,7 +107,7 @@ fn run(seed: u64, operations: u64, keys: u64) {
             996..998 => {
                 snapshots.clear();
                 db.close().unwrap();
-                db = open(&disk, dir).unwrap();
+                db = open();
             }
             998 => db.compact().unwrap(),
             _ => {

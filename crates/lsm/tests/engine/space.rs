@@ -169,6 +169,48 @@ fn a_small_database_reclaims_even_a_few_deletes() {
 }
 
 #[test]
+fn an_idle_database_reclaims_overwritten_values() {
+    let store = Store::new();
+    store.fill("a", 1_200, 8000);
+    store.db.compact().unwrap();
+    (0..1_200).for_each(|number| store.db.put(key("a", number), "a link").unwrap());
+    store.idle(20);
+    assert!(store.db.metrics().table_bytes() < 100_000);
+    store.assert_at_rest();
+}
+
+#[test]
+fn a_queue_does_not_keep_stepping_over_its_deleted_items() {
+    const ITEMS: u64 = 3_000;
+    let options = Options::default().durability(Durability::Never);
+    let db = Db::open_on(SimDisk::new(1), "db", options, Runner::Manual).unwrap();
+    (0..ITEMS).for_each(|number| db.put(number.to_be_bytes(), "item").unwrap());
+    for number in 0..ITEMS {
+        let (key, _) = db.first().unwrap().unwrap();
+        assert_eq!(key, number.to_be_bytes());
+        db.delete(key).unwrap();
+        while db.run_one() {}
+    }
+    // No time has passed, so only the skipping can have caused this.
+    let metrics = db.metrics();
+    assert!(metrics.hidden > ITEMS * 3 / 4 && metrics.flushes < 20, "{metrics:?}");
+}
+
+#[test]
+fn frequent_flushes_leave_few_tables() {
+    let options = Options::default().memtable_bytes(16 << 10).min_separated_bytes(Some(64));
+    let db = Db::open_on(SimDisk::new(1), "db", options, Runner::Manual).unwrap();
+    for number in 0..400_u64 {
+        db.put(number.to_be_bytes(), [7; 100]).unwrap();
+        db.flush().unwrap();
+        while db.run_one() {}
+    }
+    let metrics = db.metrics();
+    assert!(metrics.levels[6].tables <= 64 && metrics.value_tables.tables <= 64, "{metrics:?}");
+    assert_eq!(db.iter().map(Result::unwrap).count(), 400);
+}
+
+#[test]
 fn the_cost_follows_the_garbage() {
     let store = Store::new();
     store.fill("a", 10_000, 1000);

@@ -61,6 +61,11 @@ pub fn tiny() -> Options {
         .l0_stop(8)
 }
 
+/// The same, and for an odd seed with value tables for most values.
+pub fn tiny_for(seed: u64) -> Options {
+    tiny().min_separated_bytes((seed % 2 == 1).then_some(64))
+}
+
 pub fn open(disk: &(impl Disk + Clone), dir: &Path) -> Result<Db> {
     Db::open_on(disk.clone(), dir, tiny(), Runner::Manual)
 }

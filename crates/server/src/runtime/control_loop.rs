@@ -242,8 +242,18 @@ impl ControlLoop {
                 ControlEffect::Send { to, message } => connections.send(&to, message),
                 ControlEffect::Save { version, state } => {
                     let saves = self.saves.clone();
+                    let engine = Arc::downgrade(&self.engine);
                     self.save(Some(version), move || {
-                        saves.save_state(&state).map(|()| ControlInput::Saved { version })
+                        saves.save_state(&state)?;
+                        // This save has raised the directory's format. Before that, the node may
+                        // be rolled back to a release that cannot read value tables.
+                        let protocol = state.cluster.as_ref().map(|cluster| cluster.protocol);
+                        if protocol >= Some(kvorum_cluster::SAFE_DEFAULTS_PROTOCOL)
+                            && let Some(engine) = engine.upgrade()
+                        {
+                            engine.enable_value_tables();
+                        }
+                        Ok(ControlInput::Saved { version })
                     });
                 }
                 ControlEffect::SaveCeiling(ceiling) => {

@@ -121,6 +121,8 @@ impl DiskSurvey {
         while let Some(engine) = self.engine.upgrade() {
             let began = Instant::now();
             let Snapshot { view, figures, .. } = self.snapshot.borrow().clone();
+            let value_table_bytes = engine.value_table_bytes();
+            let write_amplification = engine.write_amplification();
             // An idle node reads nothing from its tables.
             let state = (engine.sequence(), engine.size_bytes(), view.catalog.version());
             if measured_for.replace(state) == Some(state) {
@@ -134,6 +136,8 @@ impl DiskSurvey {
 
             let mut disk = divide(files, contents.as_ref(), figures.hint_bytes);
             disk.node.clone_from(&self.node);
+            disk.value_table_bytes = value_table_bytes;
+            disk.write_amplification = write_amplification;
             (disk.free_bytes, disk.kept_free_bytes) = self.disk_space.free_and_reserved().unzip();
             self.usage.push(disk, self.clock.elapsed());
             let pause = began.elapsed() * PAUSE_FACTOR;

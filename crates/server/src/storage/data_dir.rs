@@ -385,6 +385,11 @@ impl DataDir {
         self.replace("cluster.state", &with_checksum(&saved_state_to_wire(state).encode_to_vec()))
     }
 
+    /// Whether the directory has the newest format, which keeps all earlier releases out.
+    pub(crate) fn has_current_format(&self) -> Result<bool, DataDirError> {
+        Ok(self.identity()?.is_some_and(|identity| identity.format >= FORMAT))
+    }
+
     fn raise_format(&self, format: u32) -> Result<(), DataDirError> {
         match self.identity()? {
             Some(identity) if identity.format < format => {

@@ -93,6 +93,7 @@ impl Store {
         let lsm = LsmOptions {
             open_tables: Some(open_tables),
             baselines: savepoint.as_ref().map_or_default(Savepoint::baselines),
+            value_tables: data_dir.has_current_format()?,
         };
         let opening = Opening {
             directory: data_dir.path(),

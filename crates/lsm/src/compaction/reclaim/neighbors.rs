@@ -88,7 +88,7 @@ impl<C: Cursor> Shadows<C> {
         loop {
             if steps == MAX_STEPS {
                 let mut target = Vec::new();
-                key::encode(user_key, LAST_SEQUENCE, Kind::Put, &mut target);
+                key::encode(user_key, LAST_SEQUENCE, Kind::SEEK, &mut target);
                 self.newer.seek(&target)?;
                 self.is_positioned = true;
             }

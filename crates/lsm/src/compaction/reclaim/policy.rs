@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::census::Census;
 use super::profile::Profile;
 use crate::key::Sequence;
 use crate::version::{File, Version};
@@ -18,10 +19,13 @@ const FLUSH_AFTER_BUSY: Duration = Duration::from_secs(60);
 /// An idle database of at most this size reclaims any amount of garbage, once per `SWEEP_INTERVAL`.
 const SMALL_BYTES: u64 = 8 << 20;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(4);
+/// Overwritten values count as garbage from this share of a table on. Less is normal in a tree,
+/// and regular compactions remove it.
+const OVERWRITTEN_SHARE: f64 = 0.4;
 
 /// The situation of the database, which determines how much effort garbage is worth.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Mode {
+pub(crate) enum Mode {
     #[default]
     Busy,
     Idle,
@@ -45,6 +49,8 @@ pub(crate) struct Inspected {
     pub(crate) upto: Sequence,
     /// The earliest time of the filter's clock at which one of them is or creates garbage.
     pub(crate) garbage_at: Option<u64>,
+    /// The estimated bytes of stored values that they replace.
+    pub(crate) replaced_bytes: u64,
 }
 
 /// The state of space reclamation.
@@ -53,7 +59,8 @@ pub(crate) struct Policy {
     /// The profile of each table, by number.
     pub(crate) profiles: BTreeMap<u64, Profile>,
     pub(crate) inspected: Inspected,
-    mode: Mode,
+    pub(crate) census: Census,
+    pub(crate) mode: Mode,
     /// The start of the current idle period, and the bytes written before it.
     calm_since: (Duration, u64),
     /// The start of the window in which writes are counted.
@@ -108,12 +115,20 @@ impl Policy {
             let number = &file.meta.number;
             let own = self.profiles.get(number).map_or(0, |profile| profile.own_garbage(now));
             let bytes = own.saturating_add(shadowed.get(number).copied().unwrap_or(0));
+            let is_overwritten = self.census.dead_share(file) >= OVERWRITTEN_SHARE;
+            let bytes =
+                if is_overwritten { bytes.max(self.census.dead_bytes(file)) } else { bytes };
             Garbage { level, file, bytes: bytes.min(file.meta.size) }
         });
         garbage.filter(|garbage| garbage.bytes > 0).collect()
     }
 
-    /// Returns the tables that are worth rewriting, the best first.
+    /// Returns whether any amount of garbage is worth a rewrite.
+    pub(crate) fn sweeps(&self, version: &Version) -> bool {
+        self.mode != Mode::Busy && version.total_bytes() <= SMALL_BYTES
+    }
+
+    /// Returns the tables of the tree that are worth rewriting, the best first.
     pub(crate) fn candidates<'a>(
         &self,
         version: &'a Version,
@@ -126,8 +141,7 @@ impl Policy {
             Mode::Idle => 8,
             Mode::ShortOfSpace => 32,
         };
-        let total: u64 = version.files().map(|(_, file)| file.meta.size).sum();
-        let sweeps = self.mode != Mode::Busy && total <= SMALL_BYTES;
+        let sweeps = self.sweeps(version);
         let mut tables = self.garbage(version, now, baseline);
         tables.retain(|Garbage { file, bytes, .. }| {
             bytes.saturating_mul(effort) >= file.meta.size

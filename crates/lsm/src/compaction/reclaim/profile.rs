@@ -13,7 +13,7 @@ use super::neighbors::Neighbors;
 use crate::compaction::filter::{CompactionFilter, Hint};
 use crate::error::Result;
 use crate::key::{self, Kind, Sequence};
-use crate::version::File;
+use crate::version::{File, Stub};
 
 /// Limits of the marker sample. A larger table may keep 1/256 of its size.
 const MAX_SAMPLES: usize = 1024;
@@ -144,6 +144,14 @@ pub(crate) fn hint(
     match kind {
         Kind::Delete => Hint::default().deletion_marker(),
         Kind::Put => filter.map(|filter| filter.hint(key, value)).unwrap_or_default(),
+        Kind::Stub => {
+            let Stub { value_len, header } = Stub::decode(value);
+            let filter = filter.filter(|_| !header.is_empty());
+            let expiry = filter.and_then(|filter| filter.hint(key, header).expiry);
+            // The value is only freed after its stub, by a second rewrite. So it counts half.
+            let bytes = u64::from(value_len) / 2;
+            expiry.map_or_default(|(at, _)| Hint::default().expires(at, bytes))
+        }
     }
 }
 
@@ -188,7 +196,8 @@ impl<'a> Collector<'a> {
             self.markers += 1;
         }
         if let Some((at, bytes)) = hint.expiry {
-            self.add_expiry(at, bytes.min((internal.len() + value.len()) as u64));
+            let own_bytes = (internal.len() + value.len()) as u64;
+            self.add_expiry(at, if kind == Kind::Stub { bytes } else { bytes.min(own_bytes) });
         }
     }
 

@@ -11,6 +11,7 @@
 //! reused, so no old segment may remain live. The same holds after an accepted loss of synced
 //! writes, where the replay ends at the damage.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use super::loss::Loss;
@@ -18,6 +19,7 @@ use crate::batch::BatchView;
 use crate::compaction::outputs::file_meta;
 use crate::cursor::Cursor;
 use crate::db::read::views::Sealed;
+use crate::db::tables::values::{Separation, Separator, ValueWriter};
 use crate::db::watermark::Watermark;
 use crate::error::{Error, Result};
 use crate::key::Sequence;
@@ -32,6 +34,7 @@ use crate::version::{FileMeta, TableEnv, Version};
 pub(super) struct Recovery<'a> {
     env: &'a TableEnv,
     options: &'a Options,
+    separation: Separation<'a>,
     version: &'a Version,
     watermark: Watermark,
     loss: &'a mut Loss,
@@ -40,7 +43,7 @@ pub(super) struct Recovery<'a> {
     memtable: Arc<Memtable>,
     /// Full memtables, oldest first, each with the segment that holds the writes after it.
     full: Vec<Sealed>,
-    tables: Vec<FileMeta>,
+    tables: Vec<(usize, FileMeta)>,
     /// All writes up to this sequence number are in tables.
     flushed: Sequence,
     /// All writes up to this sequence number are known to be durable.
@@ -61,7 +64,7 @@ pub(super) struct Recovery<'a> {
 pub(super) struct Recovered {
     memtable: Arc<Memtable>,
     full: Vec<Sealed>,
-    pub(super) tables: Vec<FileMeta>,
+    pub(super) tables: Vec<(usize, FileMeta)>,
     pub(super) flushed: Sequence,
     pub(super) logs: Vec<u64>,
     pub(super) last: Sequence,
@@ -87,6 +90,7 @@ impl<'a> Recovery<'a> {
     pub(super) fn new(
         env: &'a TableEnv,
         options: &'a Options,
+        separation: Separation<'a>,
         version: &'a Version,
         watermark: Watermark,
         loss: &'a mut Loss,
@@ -98,6 +102,7 @@ impl<'a> Recovery<'a> {
         Self {
             env,
             options,
+            separation,
             version,
             watermark,
             loss,
@@ -276,18 +281,23 @@ impl<'a> Recovery<'a> {
     /// Flushes the oldest memtable.
     fn write_table(&mut self) -> Result<()> {
         let Sealed { memtable, last, next_log } = self.full.remove(0);
-        let number = *self.next_file;
-        *self.next_file += 1;
+        let next_file = Cell::from_mut(self.next_file);
+        let new_number = || next_file.replace(next_file.get() + 1);
+        let number = new_number();
         let path = names::table(&self.env.dir, number);
         let options = crate::db::tables::table_options(self.options, self.version, 0);
         let mut table = TableBuilder::new(&*self.env.disk, &path, number, options)?;
+        let values = ValueWriter::new(self.env, self.options, self.version, &new_number);
+        let mut separator = Separator::new(self.separation, values);
         let mut cursor = memtable.sorted();
         cursor.first()?;
         while let Some((internal, value)) = cursor.entry() {
+            let (internal, value) = separator.separate(internal, value)?;
             table.add(internal, value)?;
             cursor.next()?;
         }
-        self.tables.push(file_meta(number, table.finish()?, 0));
+        self.tables.push((0, file_meta(number, table.finish()?, 0)));
+        self.tables.extend(separator.finish()?);
         self.flushed = last;
         self.logs.retain(|log| *log >= next_log);
         Ok(())

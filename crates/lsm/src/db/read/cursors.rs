@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::iter::{self, Edges, LevelCursor};
 use crate::key::Sequence;
 use crate::table::{Scan, TableCursor};
-use crate::version::Level;
+use crate::version::{Level, Version};
 
 /// Any source of entries.
 pub(crate) type Source = Box<dyn Cursor + Send>;
@@ -87,8 +87,12 @@ pub(super) fn memtables(view: &View, selects: impl Fn(Sequence) -> bool) -> Vec<
 
 /// Returns the tables in a range whose highest sequence number passes `selects`, as sorted runs
 /// that are not empty.
-pub(super) fn runs(view: &View, edges: &Edges, selects: impl Fn(Sequence) -> bool) -> Vec<Level> {
-    let levels = &view.version.levels;
+pub(super) fn runs(
+    version: &Version,
+    edges: &Edges,
+    selects: impl Fn(Sequence) -> bool,
+) -> Vec<Level> {
+    let levels = &version.levels;
     let mut runs = Vec::new();
     for run in levels[0].chunks(1).chain(levels[1..].iter().map(|files| &**files)) {
         let from = run.partition_point(|file| !edges.is_above_lower(file.meta.last()));

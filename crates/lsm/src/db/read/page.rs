@@ -6,11 +6,12 @@
 use core::cmp::Ordering;
 
 use super::cursors::{self, Source};
+use super::values::ScanValues;
 use super::views::View;
 use crate::cursor::Cursor;
 use crate::db::compact::bounds;
 use crate::error::Result;
-use crate::iter::{EdgeKind, Edges, MergeCursor};
+use crate::iter::{Direction, EdgeKind, Edges, MergeCursor, StubReader};
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 use crate::table::Scan;
 use crate::version::Level;
@@ -45,7 +46,7 @@ impl PageOptions {
     /// Reads data blocks from the files, without using or filling the block cache. A page that
     /// finishes the first or last block of an index also checks that index, its filter and the
     /// table's other metadata. So forward pages over all keys, since 0, check every byte of every
-    /// table.
+    /// table, except that in value tables they only check the blocks of current values.
     pub fn verify(self, verify: bool) -> Self {
         Self { verify, ..self }
     }
@@ -98,9 +99,11 @@ impl View {
         seek_start(&mut cursor, edges, options)?;
         let mut versions = Versions { cursor, scan: &scan, visible, options, value: Vec::new() };
         // A run is opened only once the page reaches it. The nearest one is last.
-        let mut runs = cursors::runs(self, edges, selects);
+        let mut runs = cursors::runs(&self.version, edges, selects);
         runs.sort_by(|a, b| options.order(options.first_key(b), options.first_key(a)));
 
+        let mut values = ScanValues::new(&self.version, options.since, &scan);
+        let direction = if options.reverse { Direction::Backward } else { Direction::Forward };
         let mut page = Page::default();
         let mut current = Vec::new();
         let mut wants_more = true;
@@ -121,11 +124,20 @@ impl View {
             user_key.clone_into(&mut current);
             let newest = |trailer: u64, value: &[u8]| {
                 let sequence = trailer >> 8;
-                if options.selects(sequence) && !covered(&self.version.dropped, &current, sequence)
+                if !options.selects(sequence) || covered(&self.version.dropped, &current, sequence)
                 {
-                    let value = if trailer as u8 == Kind::Put as u8 { Some(value) } else { None };
-                    wants_more = visit(&current, value);
+                    return Ok(());
                 }
+                wants_more = match Kind::from_byte(trailer as u8) {
+                    Some(Kind::Put) => visit(&current, Some(value)),
+                    Some(Kind::Stub) => {
+                        let separated = values.read(&current, sequence, direction)?;
+                        scan.advance(separated.len().saturating_sub(value.len()));
+                        visit(&current, Some(&separated))
+                    }
+                    Some(Kind::Delete) | None => visit(&current, None),
+                };
+                Ok(())
             };
             if options.reverse {
                 versions.retreat(&current, newest)?;
@@ -158,12 +170,16 @@ impl Versions<'_> {
     }
 
     /// Moves past a key, and gives `newest` the trailer and value of its newest visible version.
-    fn advance(&mut self, user_key: &[u8], mut newest: impl FnMut(u64, &[u8])) -> Result<()> {
+    fn advance(
+        &mut self,
+        user_key: &[u8],
+        mut newest: impl FnMut(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
         let mut visible_versions = 0;
         while let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
             visible_versions += usize::from(trailer >> 8 <= self.visible);
             if visible_versions == 1 {
-                newest(trailer, value);
+                newest(trailer, value)?;
             }
             if visible_versions >= MAX_STEPS && !self.options.verify {
                 return self.cursor.seek(&after(user_key));
@@ -174,12 +190,16 @@ impl Versions<'_> {
     }
 
     /// Like [`Self::advance`], but backwards, where the oldest version comes first.
-    fn retreat(&mut self, user_key: &[u8], newest: impl FnOnce(u64, &[u8])) -> Result<()> {
+    fn retreat(
+        &mut self,
+        user_key: &[u8],
+        newest: impl FnOnce(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
         let mut found = None;
         for _ in 0..MAX_STEPS {
             let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) else {
                 if let Some(trailer) = found {
-                    newest(trailer, &self.value);
+                    newest(trailer, &self.value)?;
                 }
                 return Ok(());
             };
@@ -191,7 +211,7 @@ impl Versions<'_> {
         }
         self.cursor.seek(&target(user_key, self.visible))?;
         if let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
-            newest(trailer, value);
+            newest(trailer, value)?;
         }
         self.cursor.seek_before(&target(user_key, LAST_SEQUENCE))
     }
@@ -226,7 +246,7 @@ fn seek_start(cursor: &mut impl Cursor, edges: &Edges, options: PageOptions) -> 
 
 /// The internal key at which a key's versions up to `sequence` start.
 fn target(user_key: &[u8], sequence: Sequence) -> Vec<u8> {
-    [user_key, &key::trailer(sequence, Kind::Put).to_le_bytes()].concat()
+    [user_key, &key::trailer(sequence, Kind::SEEK).to_le_bytes()].concat()
 }
 
 /// The first internal key after all versions of a key.

@@ -1,6 +1,6 @@
 //! Quarantines corrupt tables on open. The readable entries of each are written to a replacement
-//! table in the same level; other tables are not touched. The change takes effect atomically with
-//! the new manifest that every open writes.
+//! table in the same level. Other tables are only rewritten if they have [stubs](super::stubs) without
+//! a value. The change takes effect atomically with the new manifest that every open writes.
 
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
@@ -8,11 +8,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::stubs::{Suspects, remove_orphans};
 use crate::compaction::outputs::{Outputs, SplitLimits};
 use crate::db::tables::table_options;
 use crate::error::{Error, Result};
 use crate::names::{self, FileName};
-use crate::options::Options;
+use crate::options::{LEVELS, Options};
 use crate::table::{CorruptTable, Table, TableBuilder};
 use crate::version::{File, FileMeta, TableEnv, Version};
 
@@ -44,29 +45,50 @@ pub(in crate::db) fn set_aside(
 ) -> Result<Version> {
     let is_selected = |file: &Arc<File>| numbers.contains(&file.meta.number);
     let selected: Vec<(usize, Arc<File>)> = version
-        .files()
+        .all_files()
         .filter(|(_, file)| is_selected(file))
         .map(|(level, file)| (level, file.clone()))
         .collect();
     let mut lost = KeyRanges::new();
+    let mut suspects = Vec::new();
     for (level, file) in selected {
         let mut edit = version.edit(0);
+        let all_keys = file.meta.first().to_vec()..=file.meta.last().to_vec();
+        let mut unreadable = KeyRanges::new();
         match file.table().and_then(Table::verify) {
-            Ok(()) => continue,
+            Ok(()) if level >= LEVELS => continue,
+            Ok(()) => {
+                // A read may have reported it for a stub without a value.
+                let sequences = file.meta.oldest..=file.meta.newest;
+                suspects.push(Suspects { keys: all_keys, sequences });
+                continue;
+            }
             Err(error) if error.damaged_table().is_some() => {
                 keep(env, &file.path())?;
-                let rest = rest(env, options, &version, level, &file, next_file, &mut lost)?;
+                let rest = rest(env, options, &version, level, &file, next_file, &mut unreadable)?;
                 edit.added.extend(rest.into_iter().map(|meta| (level, meta)));
             }
             Err(Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
-                lost.push(file.meta.first().to_vec()..=file.meta.last().to_vec());
+                unreadable.push(all_keys);
             }
             Err(error) => return Err(error),
+        }
+        if level < LEVELS {
+            suspects.extend(unreadable.iter().cloned().map(Suspects::any_version));
+            lost.extend(unreadable);
+        } else {
+            // The stubs tell exactly which keys have lost their values.
+            let sequences = file.meta.oldest..=file.meta.newest;
+            let with_sequences = |keys| Suspects { keys, sequences: sequences.clone() };
+            suspects.extend(unreadable.into_iter().map(with_sequences));
         }
         edit.removed.push((level, file.meta.number));
         version = version
             .apply(&edit, |meta| File::new(meta.clone(), env))
             .expect("a subset of a table fits in the table's position");
+    }
+    if !suspects.is_empty() {
+        version = remove_orphans(env, options, version, &suspects, next_file, &mut lost)?;
     }
     // Once a manifest has this version, no later open can tell that anything is missing.
     if let Some(callback) = on_lost_keys
@@ -88,7 +110,7 @@ fn rest(
     next_file: &mut u64,
     lost: &mut KeyRanges,
 ) -> Result<Vec<FileMeta>> {
-    let options = table_options(options, version, level);
+    let options = table_options(options, version, level.min(LEVELS - 1));
     let splits = SplitLimits {
         table_bytes: u64::MAX,
         below: &[],
@@ -99,7 +121,8 @@ fn rest(
         let number = *next_file;
         *next_file += 1;
         let path = names::table(&env.dir, number);
-        Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
+        let table = TableBuilder::new(&*env.disk, &path, number, options)?;
+        Ok((number, if level < LEVELS { table } else { table.holding_values() }))
     });
     let path = corrupt.path();
     let table = CorruptTable {

@@ -7,10 +7,11 @@ use crate::db::read::views::View;
 use crate::error::Result;
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 use crate::memtable::Memtable;
+use crate::options::LEVELS;
 use crate::table::{Lookup, Reach, hash};
-use crate::version::{File, SampledEntry, TableSample};
+use crate::version::{File, Need, SampledEntry, TableSample};
 
-use super::bytes_in_table;
+use super::{bytes_in_table, measured_tables};
 
 /// The most entries that are looked up for all tables together, and about as many for a memtable.
 const SAMPLES: u64 = 512;
@@ -77,24 +78,26 @@ impl Engine {
         groups: usize,
     ) -> Result<Vec<Tally>> {
         let now = self.filter_time();
-        let total: u64 = view.version.files().map(|(_, file)| file.meta.size).sum();
+        let total = view.version.total_bytes();
         // With a power of two, a table keeps its sample while the store changes its size.
         let stride = (total / SAMPLES).next_power_of_two();
         let mut tallies = vec![Tally::default(); groups];
-        for (_, file) in view.version.files() {
+        for (file, weight) in measured_tables(&view.version) {
             let first = ranges.partition_point(|range| range.end <= file.meta.first());
             for range in ranges[first..].iter().take_while(|range| range.start <= file.meta.last())
             {
-                tallies[range.group].bytes += bytes_in_table(file, (range.start, range.end))?;
+                let bytes = bytes_in_table(file, (range.start, range.end))?;
+                tallies[range.group].bytes += (bytes as f64 * weight) as u64;
             }
-
+        }
+        for (level, file) in view.version.all_files() {
             let mut sample = lock(&file.sample);
             if sample.stride != stride {
                 *sample = self.sample_table(file, stride)?;
             }
             for entry in &mut sample.entries {
                 let Some(group) = group_of(ranges, &entry.key) else { continue };
-                if entry.garbage_at > now && is_replaced(view, file, entry)? {
+                if entry.garbage_at > now && is_replaced(view, level, file, entry)? {
                     entry.garbage_at = 0;
                 }
                 tallies[group].samples += 1;
@@ -172,12 +175,15 @@ fn is_replaced_in_memory(view: &View, key: &[u8], sequence: Sequence) -> bool {
 }
 
 /// The entry's own table is not searched, so Bloom filters answer for most live entries.
-fn is_replaced(view: &View, own: &File, entry: &SampledEntry) -> Result<bool> {
+fn is_replaced(view: &View, level: usize, own: &File, entry: &SampledEntry) -> Result<bool> {
     let SampledEntry { key, sequence, .. } = entry;
     if is_replaced_in_memory(view, key, *sequence) {
         return Ok(true);
     }
     let version = &view.version;
+    if level >= LEVELS {
+        return Ok(version.need(key, *sequence, Kind::Stub, &[LAST_SEQUENCE])? == Need::Dead);
+    }
     let flushed = version.levels[0].iter().filter(|file| file.meta.overlaps(key, key));
     let compacted = (1..version.levels.len()).filter_map(|level| version.holding(level, key));
     let newer = flushed.map(|file| &**file).chain(compacted);

@@ -29,6 +29,15 @@ impl Scan {
         self.limit.store(self.progress().saturating_add(bytes as u64), Ordering::Relaxed);
     }
 
+    pub(crate) fn end(&self) -> Option<&[u8]> {
+        self.end.as_deref()
+    }
+
+    /// Returns the bytes of entries that the scan is still expected to take.
+    pub(crate) fn rest(&self) -> u64 {
+        self.limit.load(Ordering::Relaxed).saturating_sub(self.progress())
+    }
+
     pub(crate) fn progress(&self) -> u64 {
         self.progress.load(Ordering::Relaxed)
     }
@@ -46,8 +55,7 @@ impl Scan {
     /// Returns how far to read ahead in a table that has supplied `used` bytes of blocks since the
     /// progress was `start`: half of its expected share of the rest.
     pub(super) fn readahead(&self, used: u64, start: u64) -> u64 {
-        let rest = self.limit.load(Ordering::Relaxed).saturating_sub(self.progress());
-        let share = rest.saturating_mul(used) / (self.progress() - start).max(1);
+        let share = self.rest().saturating_mul(used) / (self.progress() - start).max(1);
         // A scan may run far past its limit, for example over deleted keys.
         (share / 2).max(used / 16)
     }

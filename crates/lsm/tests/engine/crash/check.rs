@@ -210,7 +210,9 @@ fn check_no_stray_files(image: &SimDisk, db: &Db, max_logs: usize) -> Result<(),
     let mut names = image.list(Path::new(DIR)).map_err(|error| error.to_string())?;
     // The next save replaces these.
     names.retain(|name| !name.starts_with("PROFILES"));
-    let tables: u64 = db.metrics().levels.iter().map(|level| level.tables).sum();
+    let metrics = db.metrics();
+    let levels = metrics.levels.iter().chain([&metrics.value_tables]);
+    let tables: u64 = levels.map(|level| level.tables).sum();
     let count = |is: fn(&str) -> bool| names.iter().filter(|name| is(name)).count();
     let there = count(|name| name.ends_with(".table")) as u64;
     let logs = count(|name| name.ends_with(".log"));

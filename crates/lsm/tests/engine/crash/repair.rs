@@ -12,7 +12,7 @@ use kvorum_lsm::{Db, Result, Runner, repair_on};
 
 use super::watch::{Activity, Seen, SkipSync, Watched};
 use super::workload::DIR;
-use crate::support::{Model, Random, everything, image_after_kill, open, tiny};
+use crate::support::{Model, Random, everything, image_after_kill, tiny, tiny_for};
 
 /// Every entry that was ever written.
 type Written = BTreeSet<(Vec<u8>, Vec<u8>)>;
@@ -36,7 +36,7 @@ fn unwatched(disk: &SimDisk) -> Watched {
 /// Creates a closed database with one flipped bit in a table.
 fn corrupt(seed: u64) -> (SimDisk, PathBuf, Written) {
     let (disk, random, mut written) = (SimDisk::new(seed), &mut Random::new(seed), Written::new());
-    let db = open(&disk, Path::new(DIR)).unwrap();
+    let db = Db::open_on(disk.clone(), DIR, tiny_for(seed), Runner::Manual).unwrap();
     for round in 0..4 {
         for _ in 0..60 {
             let (key, value) = (random.key(300), random.value(200));
@@ -55,7 +55,9 @@ fn corrupt(seed: u64) -> (SimDisk, PathBuf, Written) {
     drop(db);
     let disk = image_after_kill(&disk, &[Path::new(DIR)]);
     let names = disk.list(Path::new(DIR)).unwrap();
-    let table = names.iter().rfind(|name| name.ends_with(".table")).expect("there are tables");
+    // With value tables, the last flush has written one of those after its table of the tree.
+    let mut tables = names.iter().rev().filter(|name| name.ends_with(".table"));
+    let table = tables.nth(usize::from(seed % 4 == 3)).expect("there are tables");
     let table = Path::new(DIR).join(table);
     disk.flip_bit(&table, 20, 3).unwrap();
     (disk, table, written)

@@ -37,6 +37,7 @@ fn options(random: &mut Random) -> Options {
         .memtables(2 + random.below(3) as usize)
         .cache_bytes(if random.one_in(3) { 0 } else { 64 << 10 })
         .filter_bits(if random.one_in(4) { 0 } else { 10 })
+        .min_separated_bytes([None, Some(64), Some(200)][random.below(3) as usize])
         .uncompressed_levels(random.below(3) as usize)
         .bottom_compression(if random.one_in(3) { Compression::None } else { Compression::Lz4 })
 }

@@ -360,6 +360,8 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.capacity = capacity::capacity(env.cx, storage_id);
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
+    let max_retained_bytes = limits::max_retained_bytes(conditions.capacity);
+    conditions.limits.retained_bytes = conditions.limits.retained_bytes.min(max_retained_bytes);
     conditions.limits.sketch_bytes = limits::sketch_bytes(env, usage, conditions.capacity);
     conditions.logs_splices = true;
     conditions.flushes_lazily = true;

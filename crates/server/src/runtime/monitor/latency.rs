@@ -22,8 +22,8 @@ const RECENT_SECONDS: u64 = 10;
 const COARSE_SECONDS: u64 = 5;
 /// A shard that is busy for longer reports in a later sample.
 const SHARD_TIMEOUT: Duration = Duration::from_millis(200);
-/// The engine's metric for the bytes that flushes and compactions have written.
-const COMPACTED_METRIC: &str = "kvorum_lsm_level_written";
+/// The engine's metrics for the bytes that flushes and compactions have written.
+const COMPACTED_METRICS: [&str; 2] = ["kvorum_lsm_level_written", "kvorum_lsm_value_written"];
 /// Compactions have no slots, so their bytes are converted as those of other work are.
 const SLOT_BYTES: u64 = 4 << 10;
 
@@ -162,7 +162,7 @@ impl Collector<'_> {
 
 fn compacted_slots(sources: &Sources) -> u64 {
     let figures = sources.engine.figures().into_iter();
-    let levels = figures.filter(|figure| figure.name == COMPACTED_METRIC);
+    let levels = figures.filter(|figure| COMPACTED_METRICS.contains(&figure.name));
     let bytes = levels.flat_map(|figure| figure.numbers).map(|(_, number)| match number {
         Number::Whole(bytes) => bytes,
         Number::Real(bytes) => bytes as u64,

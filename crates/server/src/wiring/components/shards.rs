@@ -27,9 +27,6 @@ const JOURNAL_DIVISOR: u64 = 6;
 const MAX_JOURNAL_BYTES: u64 = 96 << 20;
 /// Caches may use this part of the memory to note which keys are in use.
 const SKETCH_DIVISOR: u64 = 64;
-/// A busy journal's entries are large records. A scan or a compaction holds one of each table that
-/// it merges, and a store that falls behind has dozens of those.
-const MERGED_ENTRIES_BYTES: u64 = 16 << 20;
 /// With journals, writes that are not durable yet are kept to about this part of the memory.
 const UNDURABLE_DIVISOR: u64 = 24;
 
@@ -99,11 +96,7 @@ pub(super) fn store_memory(config: &Config, protocols: &[Arc<dyn Protocol>]) -> 
     let reserved = protocols.iter().map(|protocol| protocol.reserved_memory(config.memory));
     let for_journals = u64::from(journal_bytes(config, protocols)) * config.shards as u64;
     let budget = config.memory.saturating_sub(reserved.max().unwrap_or(0) + for_journals);
-    let mut shares = Shares::of(budget);
-    if protocols.iter().any(|protocol| protocol.uses_journals()) {
-        shares.blocks -= MERGED_ENTRIES_BYTES.min(shares.blocks / 2);
-    }
-    shares
+    Shares::of(budget)
 }
 
 /// What each shard gets for the changed rows of its journals, on top of its limits.

@@ -12,6 +12,9 @@ use crate::strong::JournalStats;
 /// total: normally, and while disks are full.
 pub(super) const RETAINED_BYTES: u64 = 256 << 20;
 const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
+/// The journal of a cache keeps half of the cache's size, but at least this much, which retries
+/// and feeds need to catch up in.
+const MIN_RETAINED_BYTES_OF_CACHE: u64 = 16 << 20;
 /// The upper limit of a shard's memory for unflushed rows, not counting [`spare_bytes`]. The cache
 /// of recent commits may take the same amount again.
 const MAX_MEMORY_BYTES: usize = 64 << 20;
@@ -48,6 +51,17 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
     }
     limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
     limits
+}
+
+/// The most that a journal may retain, whatever the shard has room for. The entries of a small
+/// cache would otherwise take many times its size.
+pub(super) fn max_retained_bytes(capacity: Capacity) -> u64 {
+    match capacity.max_bytes {
+        Some(bytes) if capacity.eviction != Eviction::None => {
+            (bytes / 2).max(MIN_RETAINED_BYTES_OF_CACHE)
+        }
+        _ => u64::MAX,
+    }
 }
 
 /// The memory in which one journal may note the uses of its keys. A journal that does not evict
