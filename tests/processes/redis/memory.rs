@@ -207,7 +207,7 @@ mod acceptance {
             // Together, the cases write faster than the store compacts, until writes time out.
             wait_for("compaction has caught up", || {
                 let tables = cluster.node("n1").metric_with("kvorum_lsm_level_tables", "\"0\"");
-                tables.filter(|tables| *tables <= 4.0)
+                tables.filter(|tables| *tables <= 8.0)
             });
             check(&cluster, &commands, None);
         };

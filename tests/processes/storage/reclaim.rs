@@ -99,6 +99,36 @@ fn compact_reports_the_size_of_each_node_and_names_those_that_are_down() {
     assert!(out.contains("\nn1 ") && error.contains("cannot compact `n2`"), "{out}{error}");
 }
 
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn value_tables_wait_for_the_end_of_an_upgrade() {
+    let flags = ["--replication", "1", "--partitions", "16"];
+    let mut cluster = Cluster::single_with(&flags, &[("KVORUM_TEST_PEER_PROTOCOLS", "15-15")]);
+    let file = pairs(&cluster, 1);
+    let value_bytes_after_import = |cluster: &Cluster| {
+        cluster.run("n1", &["import", &file]);
+        cluster.run("n1", &["compact"]);
+        cluster.node("n1").metric("kvorum_lsm_value_bytes")
+    };
+    cluster.run("n1", &["cluster", "upgrade", "hold"]);
+    let node = cluster.node_mut("n1");
+    node.kill();
+    node.variables.retain(|(name, _)| *name != "KVORUM_TEST_PEER_PROTOCOLS");
+    node.restart();
+    assert_eq!(value_bytes_after_import(&cluster), 0.0, "the last release could not read them");
+
+    cluster.run("n1", &["cluster", "upgrade", "finish"]);
+    wait_for("a flush writes a value table", || {
+        (value_bytes_after_import(&cluster) > 500_000.0).then_some(())
+    });
+    wait_for("kvctl disk shows the value tables", || {
+        let disk = &cluster.json("n1", &["disk"])["nodes"][0];
+        let has_values = disk["value_table_bytes"].as_u64() > Some(500_000);
+        (has_values && disk["write_amplification"].as_f64() > Some(1.0)).then_some(())
+    });
+}
+
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 #[cfg(feature = "slow")]
 mod long {
