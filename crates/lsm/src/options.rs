@@ -74,7 +74,7 @@ pub enum Compression {
 /// | `sync_interval` | 100 ms | fewer syncs; a power loss can lose more writes |
 /// | `workers` | 2 | more concurrent compactions; less CPU for reads |
 /// | `file_growth` | 1 | fewer files in a large database; compactions need more free space |
-/// | `open_tables` | 128 | fewer reads that open a file first; more file descriptors |
+/// | `open_tables` | Some(128) | fewer reads that open a file first; more file descriptors |
 /// | `min_separated_bytes` | None | faster scans; more write amplification |
 /// | `value_compression` | Lz4 | (zstd) less disk space; slower flushes and disk reads |
 ///

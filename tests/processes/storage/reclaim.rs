@@ -103,8 +103,12 @@ fn compact_reports_the_size_of_each_node_and_names_those_that_are_down() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn value_tables_wait_for_the_end_of_an_upgrade() {
-    let flags = ["--replication", "1", "--partitions", "16"];
-    let mut cluster = Cluster::single_with(&flags, &[("KVORUM_TEST_PEER_PROTOCOLS", "15-15")]);
+    let directory = tempfile::tempdir().unwrap();
+    let flags = ["--replication", "1", "--partitions", "4"];
+    let mut node = crate::harness::Node::configured(directory.path(), "n1", &flags);
+    node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "15-15".to_owned()));
+    node.restart();
+    let mut cluster = Cluster::of_nodes(vec![node], directory);
     let file = pairs(&cluster, 1);
     let value_bytes_after_import = |cluster: &Cluster| {
         cluster.run("n1", &["import", &file]);

@@ -97,7 +97,7 @@ fn the_table_with_the_smallest_overlap_ratio_is_picked() {
         (5, meta(3, 40, 49, 5_000)),
         (LAST_LEVEL, meta(11, 0, 9, 40_000)),
         (LAST_LEVEL, meta(12, 25, 26, 1_000)),
-        (LAST_LEVEL, meta(13, 40, 49, 60_000)),
+        (LAST_LEVEL, meta(13, 40, 49, 59_000)),
     ];
     let version = version(&files);
     let limits = Limits::new(&options(), &version);

@@ -222,6 +222,7 @@ impl Engine {
         };
         let written = self.write_tables(&mut cursor, &version, output, |_| false, |_| Ok(()))?;
         self.counters.flushes.add(1);
+        let has_tombstones = written.tables.iter().any(|(_, meta)| meta.tombstones > 0);
         self.install(
             |_, edit| {
                 edit.added = written.tables;
@@ -233,6 +234,9 @@ impl Engine {
             self.pressures.flushed(bytes, started_at.elapsed());
         }
         self.retire_logs(sealed.next_log)?;
+        if has_tombstones {
+            self.reclaimer.activate();
+        }
         let killed_bytes = replaced_bytes(&version, &sealed.memtable, 0);
         lock(&self.reclaimer.policy).census.note_change(killed_bytes);
         Ok(())

@@ -68,6 +68,11 @@ impl Reclaimer {
     pub(crate) fn new(jobs: Arc<Jobs>) -> Self {
         Self { skips: Arc::new(Skips::new(move || jobs.wake())), ..Self::default() }
     }
+
+    /// Makes the workers look for jobs before the next tick.
+    pub(crate) fn activate(&self) {
+        self.is_active.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Engine {

@@ -178,7 +178,7 @@ fn filters_of_upper_levels_get_more_bits_within_the_same_memory() {
 #[test]
 fn the_newest_levels_are_not_compressed_and_the_last_has_its_own() {
     let options = Options::default().bottom_compression(Compression::None).uncompressed_levels(2);
-    let targets = options.level_targets(50 * GIB);
+    let targets = options.level_targets(20 * GIB);
     let found: Vec<_> =
         [0, 4, 5, 6].map(|level| options.level_compression(level, &targets)).to_vec();
     assert_eq!(found, [Compression::None, Compression::None, Compression::Lz4, Compression::None]);

@@ -127,7 +127,7 @@ impl Engine {
                 policy.census.insert(number, estimate, memory);
             }
         }
-        self.reclaimer.is_active.store(true, Ordering::Relaxed);
+        self.reclaimer.activate();
         self.jobs.finish(|state| state.estimating = false);
     }
 

@@ -32,12 +32,13 @@ impl Settings {
 
 /// Draws random options. With the smallest memtable, every write causes a flush.
 fn options(random: &mut Random) -> Options {
+    let min_separated_bytes = [None, Some(64), Some(200)][random.clone().below(7) as usize % 3];
     tiny()
         .memtable_bytes([4 << 10, 5 << 10, 16 << 10][random.below(3) as usize])
         .memtables(2 + random.below(3) as usize)
         .cache_bytes(if random.one_in(3) { 0 } else { 64 << 10 })
         .filter_bits(if random.one_in(4) { 0 } else { 10 })
-        .min_separated_bytes([None, Some(64), Some(200)][random.below(3) as usize])
+        .min_separated_bytes(min_separated_bytes)
         .uncompressed_levels(random.below(3) as usize)
         .bottom_compression(if random.one_in(3) { Compression::None } else { Compression::Lz4 })
 }

@@ -76,12 +76,11 @@ fn values_that_no_sample_has_met_survive() {
     flush(&db, 0..200, 0);
     (1..200).for_each(|number| db.delete(key(number)).unwrap());
     db.flush().unwrap();
-    assert!(db.run_one() && db.run_one());
-    assert_eq!(
-        db.metrics().dead_value_bytes,
-        db.metrics().value_tables.read,
-        "all samples were dead"
-    );
+    let mut estimate = 0;
+    while db.run_one() {
+        estimate = estimate.max(db.metrics().dead_value_bytes);
+    }
+    assert_eq!(estimate, db.metrics().value_tables.read, "all samples were dead");
     assert_eq!(stored_values(&db), 1);
     assert!(everything(&db).unwrap() == model(0..1, 0));
 }
