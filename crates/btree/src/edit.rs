@@ -138,6 +138,8 @@ impl<'a, E: Iterator<Item = Edit<'a>>> Editor<'_, E> {
             let is_sparse = (1..capacity(height) / 3).contains(&run.body.len()) && !run.is_leftmost;
             if height == 0 && !has_edit && self.removed_until >= end {
                 free(self.pages, link.page)?;
+            } else if height == 0 && has_edit && self.may_pass(link, rank) {
+                self.pass_large(link, rank, &mut run, out)?;
             } else if has_edit
                 || self.removed_until > rank
                 || (is_sparse && !is_oversized(node, link))
@@ -146,15 +148,43 @@ impl<'a, E: Iterator<Item = Edit<'a>>> Editor<'_, E> {
                 self.rewrite(&Node::open(&image, link)?, rank, &mut run.body)?;
                 run.old.push((link.page, image));
             } else {
-                if !run.old.is_empty() {
-                    self.store(height, take(&mut run), out)?;
-                }
-                run.is_leftmost = false;
+                self.store(height, take(&mut run), out)?;
                 link.write(node.height, out);
             }
             rank = end;
         }
         self.store(height, run, out)
+    }
+
+    /// Whether a leaf has a large record, and the edits at its `rank` can be made without reading
+    /// it. The link to a tree's first leaf has no key. If keys are inserted before it, searches
+    /// will need one, so the leaf is read.
+    fn may_pass(&mut self, link: &Cell<'_>, rank: u64) -> bool {
+        let inserts_key = |edit: &Edit<'_>| {
+            edit.ranks.start == rank && edit.record.is_some_and(|(key, _)| !key.is_empty())
+        };
+        link.is_large() && !(link.key.is_empty() && self.edits.peek().is_some_and(inserts_key))
+    }
+
+    /// Makes the edits around the large record at `rank`, and keeps or frees its leaf.
+    fn pass_large(
+        &mut self,
+        link: &Cell<'_>,
+        rank: u64,
+        run: &mut Run,
+        links: &mut Vec<u8>,
+    ) -> Result<(), Error> {
+        self.start_edits(rank, &mut run.body)?;
+        if rank < self.removed_until {
+            free(self.pages, link.page)?;
+        } else {
+            self.store(0, take(run), links)?;
+            link.write(1, links);
+        }
+        if rank + 1 == self.len {
+            self.start_edits(self.len, &mut run.body)?;
+        }
+        Ok(())
     }
 
     fn rewrite_leaf(
@@ -196,6 +226,9 @@ impl<'a, E: Iterator<Item = Edit<'a>>> Editor<'_, E> {
 
     /// Stores a run in pages, and writes the links to them. An unchanged page is not written.
     fn store(&mut self, height: u8, mut run: Run, links: &mut Vec<u8>) -> Result<(), Error> {
+        if run.body.is_empty() && run.old.is_empty() {
+            return Ok(());
+        }
         let node = Node::parse(height, &run.body)?;
         let mut rest = &node.cells[..];
         let mut pieces = Vec::new();

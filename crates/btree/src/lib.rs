@@ -5,11 +5,16 @@ mod edit;
 mod node;
 mod pages;
 mod path;
+mod scan;
+mod search;
 mod tree;
 
 pub use edit::Edit;
 pub use pages::{Memory, Pages, Space, verify};
-pub use tree::{Position, Tree};
+pub use tree::{Location, Position, Tree};
+
+/// A record whose key and value exceed this size has a page to itself.
+pub const LARGE_RECORD_BYTES: usize = node::LEAF_BYTES;
 
 /// Why an operation has failed. Discard the pages that it has written, and its [`Space`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

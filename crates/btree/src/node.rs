@@ -6,6 +6,10 @@
 //!
 //! An image leaves out what the link to it implies: the first link's prefix, and the totals of one
 //! outer link, which are stored as 0. So a change at either end of a tree alters no inner page.
+//!
+//! A *large* record exceeds a leaf's size, and so has a leaf to itself. The link to that leaf has
+//! the record's whole key, unless the key is long or the tree's first. Searches and insertions can
+//! then pass the record without reading it.
 
 use bytes::Bytes;
 
@@ -45,6 +49,17 @@ impl<'a> Cell<'a> {
         let len = cells.iter().map(|cell| cell.len).fold(0, u64::saturating_add);
         let bytes = cells.iter().map(|cell| cell.bytes).fold(0, u64::saturating_add);
         Self { key, value: &[], page, len, bytes }
+    }
+
+    /// Whether this link to a leaf leads to a large record.
+    pub(crate) fn is_large(&self) -> bool {
+        self.len == 1 && self.bytes > LEAF_BYTES as u64
+    }
+
+    /// Whether this link to a leaf has the whole key of a large record. An empty key may have been
+    /// left out of an image, and one of the maximum length may have been cut.
+    fn has_large_key(&self) -> bool {
+        self.is_large() && (1..MAX_PREFIX_BYTES).contains(&self.key.len())
     }
 
     pub(crate) fn size(&self, height: u8) -> usize {
@@ -115,14 +130,23 @@ impl<'a> Node<'a> {
         if image.starts_with(&[self.height - 1]) { Ok(image) } else { Err(Error::Corrupt) }
     }
 
+    /// Whether one of this node's links leads to a large record, and has all of its key.
+    pub(crate) fn knows_key_of(&self, link: &Cell<'_>) -> bool {
+        self.height == 1 && link.has_large_key()
+    }
+
     /// Fills in what the image leaves out.
     fn complete(&mut self, link: &Cell<'a>) -> Option<()> {
         let stated = Cell::link(self.height, &self.cells, 0);
         let len = link.len.checked_sub(stated.len)?;
         let bytes = link.bytes.checked_sub(stated.bytes)?;
         if self.height == 0 {
-            let has_prefix = self.cells.first().is_none_or(|first| first.key.starts_with(link.key));
-            return (len == 0 && bytes == 0 && has_prefix).then_some(());
+            let has_key = match self.cells.first() {
+                Some(first) if link.has_large_key() => first.key == link.key,
+                Some(first) => first.key.starts_with(link.key),
+                None => true,
+            };
+            return (len == 0 && bytes == 0 && has_key).then_some(());
         }
         let implied = self.cells.iter_mut().find(|cell| cell.len == 0 && cell.bytes == 0)?;
         *implied = Cell { len, bytes, ..*implied };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::node::{Cell, LEAF_BYTES, MAX_HEIGHT, capacity};
 use crate::pages::check_number;
-use crate::{Error, Pages, Position, Tree};
+use crate::{Error, Location, Pages, Position, Tree};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Target<'a> {
@@ -52,7 +52,8 @@ struct Choice<'a> {
 }
 
 impl Path {
-    /// `None` if the prefix of a link cannot tell where a key belongs.
+    /// `None` if the prefix of a link cannot tell where a key belongs, or if the path ends at a
+    /// large record, which the caller may not have to read.
     pub(crate) fn find(
         tree: &Tree,
         pages: &mut dyn Pages,
@@ -75,6 +76,9 @@ impl Path {
             let Some(Choice { link, cell, skipped }) = choose(image, totals, target)? else {
                 return Ok(None);
             };
+            if below == 0 && link.is_large() {
+                return Ok(None);
+            }
             if skipped > 0 {
                 path.prefix = image.slice_ref(link.key);
             }
@@ -138,6 +142,13 @@ impl Path {
         Position {
             rank: self.rank,
             value: self.record().map(|record| Bytes::copy_from_slice(record.value)),
+        }
+    }
+
+    pub(crate) fn location(&self) -> Location {
+        Location {
+            rank: self.rank,
+            value_bytes: self.record().map(|record| record.value.len() as u64),
         }
     }
 

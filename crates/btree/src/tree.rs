@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use crate::node::{self, Cell, LEAF_BYTES, Node, read_number, write_number};
 use crate::path::{Path, Target};
-use crate::{Edit, Error, Pages, edit};
+use crate::scan::{self, Large, Scan};
+use crate::{Edit, Error, Pages, edit, search};
 
 /// More changes than this are likely to share pages, and are applied in one pass.
 const MAX_SINGLE_CHANGES: usize = 4;
@@ -31,6 +32,16 @@ pub struct Position {
     pub rank: u64,
     /// The value, if the key exists.
     pub value: Option<Bytes>,
+}
+
+/// Like a [`Position`], without the value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Location {
+    /// The number of lower keys.
+    pub rank: u64,
+    /// The size of the value, if the key exists.
+    pub value_bytes: Option<u64>,
 }
 
 impl Default for Tree {
@@ -78,7 +89,7 @@ impl Tree {
 
     /// The size of the keys and values with these ranks, from O(log n) pages.
     pub fn bytes_in(&self, pages: &mut dyn Pages, ranks: Range<u64>) -> Result<u64, Error> {
-        measure(&self.root(pages)?, pages, ranks)
+        scan::measure(&self.root(pages)?, pages, ranks)
     }
 
     /// Finds a key.
@@ -93,9 +104,26 @@ impl Tree {
         offset: usize,
         suffix: &[u8],
     ) -> Result<Position, Error> {
-        match Path::find(self, pages, Target::Suffix(offset, suffix))? {
-            Some(path) => Ok(path.position()),
-            None => search(&self.root(pages)?, pages, offset, suffix),
+        if let Some(path) = Path::find(self, pages, Target::Suffix(offset, suffix))? {
+            return Ok(path.position());
+        }
+        let Location { rank, value_bytes } =
+            search::locate(&self.root(pages)?, pages, offset, suffix)?;
+        let mut value = None;
+        if value_bytes.is_some() {
+            self.scan(pages, rank..rank + 1, |_, found| {
+                value = Some(Bytes::copy_from_slice(found));
+                false
+            })?;
+        }
+        Ok(Position { rank, value })
+    }
+
+    /// Finds a key, and usually does not read its record if that is above 2 KiB.
+    pub fn locate(&self, pages: &mut dyn Pages, key: &[u8]) -> Result<Location, Error> {
+        match Path::find(self, pages, Target::Suffix(0, key))? {
+            Some(path) => Ok(path.location()),
+            None => search::locate(&self.root(pages)?, pages, 0, key),
         }
     }
 
@@ -106,7 +134,9 @@ impl Tree {
         ranks: Range<u64>,
         mut visit: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Error> {
-        scan(&self.root(pages)?, pages, ranks, false, &mut visit).map(drop)
+        let visit = &mut |key: &[u8], value: Option<&[u8]>| visit(key, value.unwrap_or_default());
+        let mut scan = Scan { is_backward: false, large: Large::Read, visit };
+        scan.run(&self.root(pages)?, pages, ranks).map(drop)
     }
 
     /// The same, from the highest rank down.
@@ -116,7 +146,21 @@ impl Tree {
         ranks: Range<u64>,
         mut visit: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Error> {
-        scan(&self.root(pages)?, pages, ranks, true, &mut visit).map(drop)
+        let visit = &mut |key: &[u8], value: Option<&[u8]>| visit(key, value.unwrap_or_default());
+        let mut scan = Scan { is_backward: true, large: Large::Read, visit };
+        scan.run(&self.root(pages)?, pages, ranks).map(drop)
+    }
+
+    /// Like [`scan`](Self::scan), but usually does not read a record above 2 KiB, whose value is
+    /// then `None`.
+    pub fn scan_keys(
+        &self,
+        pages: &mut dyn Pages,
+        ranks: Range<u64>,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool,
+    ) -> Result<(), Error> {
+        let mut scan = Scan { is_backward: false, large: Large::Skip, visit: &mut visit };
+        scan.run(&self.root(pages)?, pages, ranks).map(drop)
     }
 
     /// Applies edits in one pass. They are in ascending order, and all have the ranks from before.
@@ -150,7 +194,7 @@ impl Tree {
         }
         if !rest.is_empty() {
             let mut edits = Vec::with_capacity(rest.len());
-            collect_edits(&tree.root(pages)?, pages, 0, &rest, &mut edits)?;
+            search::collect_edits(&tree.root(pages)?, pages, 0, &rest, &mut edits)?;
             tree.edit(pages, edits)?;
         }
         *self = tree;
@@ -189,156 +233,4 @@ impl Tree {
         self.check_len(pages)?;
         Node::open(&self.image, &Cell { len: self.len, bytes: self.bytes, ..Cell::default() })
     }
-}
-
-fn search(
-    node: &Node<'_>,
-    pages: &mut dyn Pages,
-    offset: usize,
-    wanted: &[u8],
-) -> Result<Position, Error> {
-    let order = |key: &[u8]| key.get(offset..).unwrap_or_default().cmp(wanted);
-    if node.height == 0 {
-        let index = node.cells.partition_point(|cell| order(cell.key).is_lt());
-        let found = node.cells.get(index).filter(|cell| order(cell.key).is_eq());
-        let value = found.map(|cell| Bytes::copy_from_slice(cell.value));
-        return Ok(Position { rank: index as u64, value });
-    }
-    let index = child_for(node, pages, offset, wanted)?;
-    let link = &node.cells[index];
-    let mut found = search(&Node::open(&node.child(pages, link)?, link)?, pages, offset, wanted)?;
-    found.rank += node.cells[..index].iter().map(|cell| cell.len).sum::<u64>();
-    Ok(found)
-}
-
-/// The index of the child in which a key is, or would be.
-fn child_for(
-    node: &Node<'_>,
-    pages: &mut dyn Pages,
-    offset: usize,
-    wanted: &[u8],
-) -> Result<usize, Error> {
-    let mut candidates = 0..node.cells.len();
-    while candidates.len() > 1 {
-        let middle = candidates.start.midpoint(candidates.end);
-        if starts_after(node, &node.cells[middle], pages, offset, wanted)? {
-            candidates.end = middle;
-        } else {
-            candidates.start = middle;
-        }
-    }
-    Ok(candidates.start)
-}
-
-/// Whether the first key of a child is above `wanted`. It is read only if its prefix cannot tell.
-fn starts_after(
-    node: &Node<'_>,
-    link: &Cell<'_>,
-    pages: &mut dyn Pages,
-    offset: usize,
-    wanted: &[u8],
-) -> Result<bool, Error> {
-    let prefix = link.key.get(offset..).unwrap_or_default();
-    let mut is_after = prefix > wanted;
-    if wanted.starts_with(prefix) {
-        let image = node.child(pages, link)?;
-        scan(&Node::open(&image, link)?, pages, 0..1, false, &mut |key, _| {
-            is_after = key.get(offset..).unwrap_or_default() > wanted;
-            false
-        })?;
-    }
-    Ok(is_after)
-}
-
-/// Turns the sorted changes of the node that starts at `rank` into edits. Changes in the same child
-/// share its visit, so the cost follows the pages and not the keys.
-fn collect_edits<'a>(
-    node: &Node<'_>,
-    pages: &mut dyn Pages,
-    rank: u64,
-    mut changes: &[(&'a Vec<u8>, &'a Option<Vec<u8>>)],
-    edits: &mut Vec<Edit<'a>>,
-) -> Result<(), Error> {
-    if node.height == 0 {
-        for &(key, value) in changes {
-            let index = node.cells.partition_point(|cell| cell.key < &key[..]);
-            let old = node.cells.get(index).filter(|cell| cell.key == key).map(|cell| cell.value);
-            let start = rank + index as u64;
-            let ranks = start..start + u64::from(old.is_some());
-            match value {
-                _ if value.as_deref() == old => {}
-                Some(value) => edits.push(Edit::replace(ranks, key, value)),
-                None => edits.push(Edit::remove(ranks)),
-            }
-        }
-        return Ok(());
-    }
-    while let Some((first, _)) = changes.first() {
-        let index = child_for(node, pages, 0, first)?;
-        let mut count = changes.len();
-        if let Some(next) = node.cells.get(index + 1) {
-            let mut at_least: usize = 1;
-            while at_least < count {
-                let middle = at_least.midpoint(count);
-                if starts_after(node, next, pages, 0, changes[middle].0)? {
-                    at_least = middle + 1;
-                } else {
-                    count = middle;
-                }
-            }
-        }
-        let link = &node.cells[index];
-        let start = rank + node.cells[..index].iter().map(|cell| cell.len).sum::<u64>();
-        let image = node.child(pages, link)?;
-        collect_edits(&Node::open(&image, link)?, pages, start, &changes[..count], edits)?;
-        changes = &changes[count..];
-    }
-    Ok(())
-}
-
-/// Returns whether to go on.
-fn scan(
-    node: &Node<'_>,
-    pages: &mut dyn Pages,
-    ranks: Range<u64>,
-    is_backward: bool,
-    visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-) -> Result<bool, Error> {
-    let mut cells: Vec<_> = overlapping(node, ranks).collect();
-    if is_backward {
-        cells.reverse();
-    }
-    for (cell, ranks) in cells {
-        let goes_on = if node.height == 0 {
-            visit(cell.key, cell.value)
-        } else {
-            scan(&Node::open(&node.child(pages, cell)?, cell)?, pages, ranks, is_backward, visit)?
-        };
-        if !goes_on {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-fn measure(node: &Node<'_>, pages: &mut dyn Pages, ranks: Range<u64>) -> Result<u64, Error> {
-    let sizes = overlapping(node, ranks).map(|(cell, ranks)| {
-        if ranks == (0..cell.len) {
-            return Ok(cell.bytes);
-        }
-        measure(&Node::open(&node.child(pages, cell)?, cell)?, pages, ranks)
-    });
-    sizes.sum()
-}
-
-/// The cells that have some of these ranks, and those ranks within each.
-fn overlapping<'a>(
-    node: &'a Node<'a>,
-    mut ranks: Range<u64>,
-) -> impl Iterator<Item = (&'a Cell<'a>, Range<u64>)> {
-    node.cells.iter().filter_map(move |cell| {
-        let inside = ranks.start..ranks.end.min(cell.len);
-        ranks = ranks.start.saturating_sub(cell.len)..ranks.end.saturating_sub(cell.len);
-        (!inside.is_empty()).then_some((cell, inside))
-    })
 }

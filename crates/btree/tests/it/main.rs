@@ -17,6 +17,7 @@ use proptest::sample::Index;
 struct Counted {
     memory: Memory,
     reads: usize,
+    read_bytes: usize,
     writes: usize,
     written_bytes: usize,
 }
@@ -24,7 +25,7 @@ struct Counted {
 impl Pages for Counted {
     fn read(&mut self, number: u32) -> Result<Bytes, Error> {
         self.reads += 1;
-        self.memory.read(number)
+        self.memory.read(number).inspect(|image| self.read_bytes += image.len())
     }
 
     fn write(&mut self, number: u32, image: Bytes) -> Result<(), Error> {
@@ -68,6 +69,15 @@ proptest! {
             let found = tree.search(pages, &key(first + 1))?;
             assert_eq!(found.rank, model.range(..key(first + 1)).count() as u64);
             assert_eq!(found.value.map(Vec::from), model.get(&key(first + 1)).cloned().flatten());
+            for key in [key(first), key(first + 1)] {
+                let located = tree.locate(pages, &key)?;
+                let size = model.get(&key).map(|value| value.as_ref().unwrap().len() as u64);
+                assert_eq!(located.value_bytes, size);
+                assert_eq!(located.rank, model.range(..key).count() as u64);
+            }
+            let mut keys = model.keys();
+            tree.scan_keys(pages, 0..u64::MAX, |key, _| keys.next().unwrap() == key)?;
+            assert_eq!(keys.next(), None);
 
             let ends = ends.map(|end| end.index(model.len() + 1));
             let ranks = ends[0].min(ends[1])..ends[0].max(ends[1]);
@@ -125,6 +135,33 @@ proptest! {
             true
         })?;
         assert_eq!(expected.next(), None);
+    }
+
+    #[test]
+    fn a_sequence_of_large_and_small_records_agrees_with_a_vector(
+        steps in vec(vec((0..4usize, 0..3usize, 0..3usize), 1..6), 120),
+    ) {
+        let pages = &mut Memory::default();
+        let mut tree = Tree::default();
+        let mut model: Vec<Vec<u8>> = Vec::new();
+        for (number, step) in steps.into_iter().enumerate() {
+            let mut edits = Vec::new();
+            let mut next = if number % 3 == 0 { model.len().saturating_sub(3) } else { 0 };
+            for (skipped, removed, size) in step {
+                let start = model.len().min(next + skipped * skipped);
+                next = model.len().min(start + removed / 2);
+                edits.push((start..next, vec![number as u8; [10, 900, 3000][size]]));
+            }
+            let edit = edits.iter().map(|(ranks, value)| Edit::replace(wide(ranks), &[], value));
+            tree.edit(pages, edit)?;
+            for (ranks, value) in edits.into_iter().rev() {
+                model.splice(ranks, [value]);
+            }
+        }
+        verify(pages, slice::from_ref(&tree))?;
+        let mut expected = model.iter();
+        tree.scan(pages, 0..u64::MAX, |_, value| expected.next().unwrap() == value)?;
+        assert_eq!((tree.len(), expected.next()), (model.len() as u64, None));
     }
 
     #[test]
@@ -222,4 +259,33 @@ fn a_single_change_descends_once_and_notices_a_corrupt_leaf() -> Result<(), Erro
     }
     assert_eq!(tree.update(pages, &[(key(10_011), None)].into()), Err(Error::Corrupt));
     Ok(())
+}
+
+#[test]
+fn large_records_are_read_only_for_their_values() -> Result<(), Error> {
+    const SIZE: usize = 100_000;
+    let pages = &mut Counted::default();
+    let mut tree = Tree::default();
+    let key = |number: u32| format!("{number:020}").into_bytes();
+    tree.update(pages, &[(key(0), Some(vec![1]))].into())?;
+    tree.update(pages, &(1..=100).map(|number| (key(2 * number), Some(vec![0; SIZE]))).collect())?;
+    let mut queue = Tree::default();
+    queue.edit(pages, [Edit::insert(0, &[], &vec![0; SIZE])])?;
+
+    pages.read_bytes = 0;
+    for number in (1..=100).step_by(11) {
+        assert_eq!(tree.locate(pages, &key(2 * number))?.value_bytes, Some(SIZE as u64));
+    }
+    tree.scan_keys(pages, 1..101, |_, value| value.is_none())?;
+    assert_eq!(tree.search(pages, &key(51))?.value, None);
+    tree.update(
+        pages,
+        &[(key(51), Some(vec![1])), (key(60), None), (key(201), Some(vec![1]))].into(),
+    )?;
+    queue.edit(pages, [Edit::insert(0, &[], b"head")])?;
+    queue.edit(pages, [Edit::insert(2, &[], b"tail")])?;
+    queue.edit(pages, [Edit::remove(0..1)])?;
+    assert!(pages.read_bytes < SIZE, "{} bytes were read", pages.read_bytes);
+    assert_eq!((tree.len(), queue.len()), (102, 2));
+    verify(pages, &[tree, queue]).map(drop)
 }
