@@ -27,6 +27,9 @@ pub struct Config {
     pub transaction_bytes: usize,
     /// The most rows in one [`Io::Get`].
     pub load_keys: usize,
+    /// A scan that [finds](Found::tombstones) this many tombstones in a row lets later scans skip
+    /// them. Each such gap costs those scans one more [`Io::Scan`].
+    pub min_gap_tombstones: usize,
     /// The usual interval between flushes. One starts sooner if it is needed, as when memory is
     /// short. A busy journal with [lazy flushes](Conditions::flushes_lazily) waits up to ten times
     /// as long.
@@ -67,6 +70,7 @@ impl Default for Config {
             bulk_bytes: 0,
             transaction_bytes: 16 << 20,
             load_keys: 256,
+            min_gap_tombstones: 256,
             flush_interval: Duration::from_secs(1),
             retention: Duration::from_secs(300),
             copy_lifetime: Duration::from_secs(600),
@@ -282,8 +286,8 @@ pub enum Io {
     /// Read these registers, which are sorted. If the result would be too large, read only the
     /// first ones, but at least one, and set [`Found::resume_after`].
     Get(Vec<Bytes>),
-    /// Read the first registers of a range. The caller bounds the amount, but must examine at least
-    /// one register or tombstone.
+    /// Read the first registers of a range, which may be empty. The caller bounds the amount, but
+    /// must examine at least one register or tombstone if there is one.
     Scan(Range),
     /// Have a quorum accept these records, where `None` is a delete. They need not be written
     /// atomically.
@@ -348,4 +352,7 @@ pub struct Found {
     pub records: Vec<(Bytes, Bytes)>,
     /// If the read has stopped early, the last key that it has examined.
     pub resume_after: Option<Bytes>,
+    /// For a scan, the deleted registers that it has examined, in its direction. They only help
+    /// later scans to skip those, so the caller may leave them out.
+    pub tombstones: Vec<Bytes>,
 }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `recovery` | replays the log when a term begins |
 //! | `batch`, `evaluate`, `load` | run the queued jobs in order, and load the rows that they need |
+//! | `scanning` | reads the stored rows of a range for a job |
 //! | `record` | adds a transaction's writes to its batch |
 //! | `seal`, `commit`, `apply` | encode a batch, write it to the log, change the rows, and reply |
 //! | `flush` | writes the changed rows to their registers, and trims the log |
@@ -32,6 +33,7 @@ mod load;
 mod past;
 mod record;
 mod recovery;
+mod scanning;
 mod seal;
 mod sleep;
 mod sweep;
@@ -52,6 +54,7 @@ use crate::log::slice::{Bulky, Slice};
 use crate::log::{Decoder, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
+use crate::scan::gaps::Gaps;
 use crate::table::Table;
 use crate::transaction::timeline::Timeline;
 use crate::{
@@ -78,9 +81,6 @@ use uses::Uses;
 pub(crate) use across::stray_ranges;
 pub use across::{CommitStats, Intent};
 pub use sleep::Sleep;
-
-/// The most range reads whose page of rows is being read, or is read and waits for a batch.
-const MAX_PAGES: usize = 32;
 
 /// The state machine of a journal's leader, for one term.
 ///
@@ -133,7 +133,7 @@ pub struct Journal<C> {
     deferred: VecDeque<BatchJob<C>>,
     /// Writes that wait for eviction. Reads and deletes overtake them.
     throttled: VecDeque<BatchJob<C>>,
-    /// Range reads whose scan has not started. They wait while [`MAX_PAGES`] other scans are in
+    /// Range reads whose scan has not started. They wait while too many other scans are in
     /// progress.
     range_reads: VecDeque<(BatchJob<C>, Range)>,
 
@@ -174,6 +174,8 @@ pub struct Journal<C> {
     flush: Flush<C>,
     /// The head that the last flush has committed.
     head: Head,
+    /// The spans of registers that are known to have only tombstones.
+    gaps: Gaps,
 
     // Feeds and messages.
     /// The watch requests that wait for changes.
@@ -427,6 +429,7 @@ impl<C> Journal<C> {
             flushing: Arc::default(),
             flush: Flush::default(),
             head: Head::default(),
+            gaps: Gaps::default(),
             watchers: Vec::new(),
             images_until: Duration::ZERO,
             announcer: Announcer::default(),
@@ -541,16 +544,8 @@ impl<C> Journal<C> {
                 assert!(!self.flush.is_ready, "a flush has one write in flight");
                 self.flush.is_ready = true;
             }
-            Pending::Page(mut job) => {
-                let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
-                self.queue.push_back(job);
-                result?;
-            }
-            Pending::PageOfQueued => {
-                self.batch.is_loading = false;
-                let job = self.queue.iter_mut().find(|job| job.ticket == Some(ticket));
-                job.and_then(|job| job.scan.as_mut()).map_or(Ok(()), |scan| scan.fill(found))?;
-            }
+            Pending::Page(job) => self.on_page(job, found)?,
+            Pending::PageOfQueued => self.on_page_of_queued(ticket, found)?,
             Pending::Announce(position) => drop(self.announcer.running.remove(&position)),
             Pending::Search(job, reader, may_run) => self.on_search(job, reader, may_run),
             Pending::Feed(watcher, reader) => self.on_feed(watcher, reader),
@@ -759,30 +754,6 @@ impl<C> Journal<C> {
         self.last_ticket.0 += 1;
         self.pending.insert(self.last_ticket, pending);
         self.effects.push(Effect::Io(self.last_ticket, io));
-    }
-
-    fn start_ranges(&mut self) {
-        if self.range_reads.is_empty() {
-            return;
-        }
-        let reading = self.pending.values().filter(|pending| matches!(pending, Pending::Page(_)));
-        let read = self.queue.iter().chain(&self.deferred).filter(|job| job.scan.is_some());
-        for _ in reading.count() + read.count()..MAX_PAGES {
-            let Some((job, range)) = self.range_reads.pop_front() else { return };
-            if range.of_pages && job.peer.is_none() {
-                self.expect_page_watcher(self.conditions.now);
-            }
-            self.start_scan(job, self.scan_of(range));
-        }
-    }
-
-    fn scan_of(&self, range: Range) -> Scan {
-        Scan::of_request(range, self.across.as_ref().map(|across| &*across.site.ranges))
-    }
-
-    fn start_scan(&mut self, job: BatchJob<C>, scan: Scan) {
-        let io = Io::Scan(scan.registers([&self.flushing, &self.dirty]));
-        self.start(io, Pending::Page(BatchJob { scan: Some(Box::new(scan)), ..job }));
     }
 
     fn write(&mut self, records: Vec<(Bytes, Option<Bytes>)>, pending: Pending<C>) {

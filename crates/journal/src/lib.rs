@@ -17,6 +17,7 @@
 //! | notice | a message that is broadcast once its commit is durable |
 //! | chore | a background task that is queued like a request, such as a *sweep* of expired rows |
 //! | slice | the part of the work on a large commit that is done in one call |
+//! | gap | a span of registers that has only tombstones, and that scans skip |
 //! | stray | a row that a journal stores although another journal owns its key |
 //!
 //! The glossary in Kvorum's manual, `docs/internals/glossary.md`, has these and further terms, each

@@ -56,6 +56,10 @@ impl Range {
         self.start[..] <= *key && self.end.as_deref().is_none_or(|end| key < end)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.contains(&self.start)
+    }
+
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         let first = core::cmp::max(&self.start, &other.start);
         self.contains(first) && other.contains(first)

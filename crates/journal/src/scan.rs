@@ -1,10 +1,13 @@
 //! Reads a range of rows: scans the registers, and overlays the unflushed changes from memory.
 
+pub(crate) mod gaps;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::gaps::{Division, Gaps};
 use crate::format::{Kind, decode};
 use crate::table::{Table, weight};
 use crate::{Corrupt, Found, Page, PageRow, Portion, Range, RangeMap, Row};
@@ -18,7 +21,13 @@ const MAX_SKIPPED: usize = 1024;
 pub(crate) struct Scan {
     pub(crate) range: Range,
     registers: Range,
+    /// The registers of the read in flight, and those that are left after it. A scan takes several
+    /// reads if its range has [gaps].
+    pub(crate) reading: Range,
+    unread: Option<Range>,
     stored: BTreeMap<Bytes, Option<Box<Row>>>,
+    /// The size of the rows in `stored`, and of the tombstones among them.
+    examined_bytes: usize,
     resume_after: Option<Bytes>,
     /// If journals share the keys: the part of `range` that is read, up to the next range boundary.
     pub(crate) portion: Option<Portion>,
@@ -32,7 +41,10 @@ impl Scan {
         Self {
             registers: range.registers(kind),
             range,
+            reading: Range::default(),
+            unread: None,
             stored: BTreeMap::new(),
+            examined_bytes: 0,
             resume_after: None,
             portion: None,
             evicted: Vec::new(),
@@ -49,22 +61,46 @@ impl Scan {
         Self { range, portion: Some(portion.clone()), ..Self::new(Kind::Row, portion.range) }
     }
 
-    /// The range of registers to read. Its limit is raised by the number of deletes in `tables`,
-    /// which will remove stored rows from the result.
-    pub(crate) fn registers(&self, tables: [&Table; 2]) -> Range {
+    /// The registers to read first. The limit is raised by the number of deletes in `tables`, which
+    /// will remove stored rows from the result.
+    pub(crate) fn first_read(&mut self, tables: [&Table; 2], gaps: &Gaps) -> Range {
         let first =
             tables.iter().flat_map(|table| table.in_order(&self.registers).take(MAX_SKIPPED));
         let deletes = first.filter(|(_, row)| row.is_none());
         let limit = self.range.limit.map(|limit| limit.saturating_add(deletes.count() as u32));
-        Range { limit, ..self.registers.clone() }
+        self.begin_read(Range { limit, ..self.registers.clone() }, gaps)
     }
 
+    /// Takes the result of a read.
     pub(crate) fn fill(&mut self, found: Found) -> Result<(), Corrupt> {
         self.resume_after = found.resume_after;
+        if let Some(Range { limit: Some(limit), .. }) = &mut self.unread {
+            *limit = limit.saturating_sub(found.records.len() as u32);
+        }
+        self.examined_bytes += found.tombstones.iter().map(|key| weight(key, None)).sum::<usize>();
         for (register, value) in found.records {
+            self.examined_bytes += weight(&register, None) + value.len();
             self.stored.insert(register, Some(decode(value)?));
         }
         Ok(())
+    }
+
+    /// The registers to read next, if the last read has ended at a gap, and the page has room.
+    pub(crate) fn next_read(&mut self, gaps: &Gaps, limit_bytes: usize) -> Option<Range> {
+        let rest = self.unread.take().filter(|_| self.resume_after.is_none())?;
+        if rest.limit == Some(0) || self.examined_bytes >= limit_bytes {
+            // The page ends with the first register of the gap, which is known to be absent.
+            self.resume_after = rest.end.filter(|_| rest.reverse).or(self.reading.end.clone());
+            return None;
+        }
+        Some(self.begin_read(rest, gaps))
+    }
+
+    fn begin_read(&mut self, registers: Range, gaps: &Gaps) -> Range {
+        let Division { first, rest } = gaps.divide(registers);
+        self.reading = first.clone();
+        self.unread = rest;
+        first
     }
 
     /// Builds the page: overlays `tables`, oldest first, on the rows that were read. The page ends

@@ -9,11 +9,11 @@ use super::{BatchJob, Journal, Pending};
 use crate::extent::pages_around;
 use crate::format::{Kind, decode};
 use crate::transaction::lookup;
-use crate::{Corrupt, Found, Io, Mutant, Range};
+use crate::{Corrupt, Found, Io, Mutant};
 
 /// A batch that has finished jobs waits for at most this many loads. It is then sent, so that their
 /// replies are not delayed further.
-const MAX_LOADS: usize = 4;
+pub(super) const MAX_LOADS: usize = 4;
 /// Descending a tree takes about this many loads of one page. A job that needs more is probably
 /// reading much of a value, so further loads read ahead.
 const SINGLE_PAGE_LOADS: u32 = 3;
@@ -74,22 +74,5 @@ impl<C> Journal<C> {
         job.page_loads += 1;
         let count = 4_u32.saturating_pow(job.page_loads.saturating_sub(SINGLE_PAGE_LOADS));
         pages_around(page, count.min(self.config.load_keys as u32))
-    }
-
-    pub(super) fn load_page(&mut self, job: BatchJob<C>, range: Range) {
-        if self.batch.has_jobs && self.batch.loads >= MAX_LOADS {
-            self.queue.push_front(job);
-            self.batch.is_closed = true;
-            return;
-        }
-        self.batch.loads += 1;
-        let scan = self.scan_of(range);
-        self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
-        self.queue.push_front(BatchJob {
-            scan: Some(Box::new(scan)),
-            ticket: Some(self.last_ticket),
-            ..job
-        });
-        self.batch.is_loading = true;
     }
 }

@@ -3,6 +3,7 @@
 mod ages;
 mod background;
 mod eviction;
+mod gaps;
 mod moves;
 mod salvage;
 mod shortcuts;

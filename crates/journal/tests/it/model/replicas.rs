@@ -68,6 +68,11 @@ pub(super) fn read(quorum: [&Replica; 2], io: &Io, mut page: usize) -> Found {
     }
     found.resume_after = (keys.len() > page).then(|| keys[page - 1].clone());
     keys.truncate(page);
-    found.records.extend(keys.into_iter().filter_map(|key| Some((key.clone(), get(quorum, key)?))));
+    for key in keys {
+        match get(quorum, key) {
+            Some(value) => found.records.push((key.clone(), value)),
+            None => found.tombstones.push(key.clone()),
+        }
+    }
     found
 }

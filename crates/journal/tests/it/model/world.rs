@@ -100,6 +100,9 @@ impl World {
         if seed % 7 == 3 {
             config.slice_rows = 1 + (seed % 2) as usize;
         }
+        if seed % 3 == 1 {
+            config.min_gap_tombstones = (seed % 2) as usize;
+        }
         config.load_keys = random.pick(&[1, 2]);
         config.flush_interval = Duration::from_millis(random.pick(&[5, 40, 200]));
         config.retention = Duration::from_millis(random.pick(&[0, 60, 500]));

@@ -300,8 +300,11 @@ impl Quorum {
         let reached = self.newest.iter().filter(|(key, _)| is_reached(*key));
         let mut found = Found::default();
         for (key, record) in reached {
-            let Some(Entry { value, .. }) = record.entry() else { continue };
             let register = key.key();
+            let Some(Entry { value, .. }) = record.entry() else {
+                found.tombstones.push(register);
+                continue;
+            };
             let ballot = || stamp_ballot(record.ballot().unwrap_or_default());
             if !stamp.is_some_and(|stamp| stamp.supersedes(&register, &value, ballot())) {
                 found.records.push((register, value));
@@ -310,6 +313,7 @@ impl Quorum {
         found.resume_after = self.reach.as_ref().map(StoredKey::key);
         if self.is_reverse() {
             found.records.reverse();
+            found.tombstones.reverse();
         }
         found
     }
