@@ -9,6 +9,7 @@ use crate::tier::Tier;
 use crate::unit;
 use crate::unit::{Evaluated, Scope, Source, Stop};
 use bytes::Bytes;
+use kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
 use kvorum_journal::{Detail, Guesses, Miss, Page, Range, Row, Transaction};
 use kvorum_node::strong::ProcedureInput;
 use kvorum_redis::database::Settings;
@@ -42,6 +43,7 @@ pub(crate) fn scope_of(call: &GroupCall, leader: &Leader, input: ProcedureInput)
     context.max_value_bytes = input.pair_bytes;
     context.max_string_bytes = input.max_value_bytes.min(leader.command_bytes / STRING_COPIES);
     context.default_ttl_ms = input.default_ttl_ms;
+    context.indexes_large_fields = input.protocol >= SAFE_DEFAULTS_PROTOCOL;
     let slot = input.placement.token_of(&call.key);
     let mut settings = Settings::new(call.database as u8, context);
     settings.notifications = Notifications::from_bits(input.notifications);

@@ -15,8 +15,11 @@ use crate::call::{LargeString, StandIn};
 use crate::unit::{Evaluated, kind_of};
 use crate::{Prepared, check_key};
 
-/// A string of up to this many pages is returned by the command itself.
-const MAX_INLINE_PAGES: u32 = 16;
+/// A string of up to this many pages is returned by a unit that only reads. That is 1 MiB, as much
+/// as a string without pages can have.
+const MAX_READ_PAGES: u32 = 64;
+/// The same for a unit that writes, whose replies are also stored in its receipt.
+const MAX_RECEIPT_PAGES: u32 = 16;
 
 /// Whether a unit has the same effects and replies if a stand-in takes the place of a key's string.
 pub fn allows_stand_in(unit: &[Prepared], key: &Bytes) -> bool {
@@ -56,7 +59,7 @@ pub(crate) fn root_to_read(
     if !step.command.has(Attribute::OnlyGets) || check_key(&step.args[1]).is_err() {
         return Ok(None);
     }
-    Ok(rows.get(&step.args[1])?.filter(|row| is_large(row)).cloned())
+    Ok(rows.get(&step.args[1])?.filter(|row| exceeds(row, MAX_READ_PAGES)).cloned())
 }
 
 /// The large strings that a unit would return, and that the caller has yet to read.
@@ -65,11 +68,15 @@ pub(crate) fn unread(
     downloaded: &[StandIn],
     rows: &mut Transaction<'_>,
 ) -> Result<Vec<LargeString>, Miss> {
+    let writes = unit.iter().any(|step| step.command.is_write());
+    let max_pages = if writes { MAX_RECEIPT_PAGES } else { MAX_READ_PAGES };
     let mut roots = BTreeMap::new();
     let mut misses = Vec::new();
     for key in returned_keys(unit) {
         match rows.get(key) {
-            Ok(Some(root)) if is_large(root) && token_of(downloaded, key, root).is_none() => {
+            Ok(Some(root))
+                if exceeds(root, max_pages) && token_of(downloaded, key, root).is_none() =>
+            {
                 roots.insert(key, root.clone());
             }
             Ok(_) => {}
@@ -111,7 +118,7 @@ pub(crate) fn adopt(
     Ok(true)
 }
 
-fn is_large(row: &Row) -> bool {
-    kind_of(row) == Some(Kind::String)
-        && row.extent.is_some_and(|extent| extent.count > MAX_INLINE_PAGES)
+/// Whether a row is a string with more than this many pages.
+fn exceeds(row: &Row, pages: u32) -> bool {
+    kind_of(row) == Some(Kind::String) && row.extent.is_some_and(|extent| extent.count > pages)
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kvorum_journal::{Detail, Extent, Page, Range, Replaced, Row};
-use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
+use kvorum_redis::database::{Database, KeyPage, KeyQuery, Rows, Settings};
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Budget, Entry, Error, Exhausted, Interruption, Kind, Message, Reply};
 use kvorum_ring::{Placement, Token};
@@ -251,11 +251,23 @@ impl Rows for Group<'_> {
     }
 
     fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption> {
+        let mut query = KeyQuery::default();
+        query.prefix = prefix.clone();
+        query.after = after.cloned();
+        self.query_keys(&query)
+    }
+
+    fn query_keys(&mut self, query: &KeyQuery) -> Result<KeyPage, Interruption> {
+        let KeyQuery { prefix, after, .. } = query;
         if !prefix.is_empty() && check_key(prefix).is_err() {
             return Ok(KeyPage::default());
         }
         let mut range = Range::of_prefix(prefix.clone());
-        if let Some(after) = after {
+        range.reverse = query.is_reverse;
+        range.limit = query.limit;
+        if query.is_reverse {
+            range.end = range.end.into_iter().chain(after.clone()).min();
+        } else if let Some(after) = after {
             range.start = [after, &[0][..]].concat().into();
         }
         let page = self.source.scan(range)?;

@@ -6,6 +6,7 @@ pub(crate) mod escalation;
 mod result;
 pub(crate) mod sizes;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use kvorum_frontend::{Dropped, Host, RequestKind, Right, Target, random, scan_in
 use kvorum_node::strong::{Update, Updated};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, request};
 use kvorum_record::{KeyspaceId, Record};
+use kvorum_redis::database::KeyQuery;
 use kvorum_redis::{Command, Context, Error, Slot, number};
 use kvorum_redis_leader::evaluator::decode_entry;
 use kvorum_redis_leader::{DATABASES, Database, check_key};
@@ -219,18 +221,32 @@ impl<'a> Db<'a> {
         after: Option<Bytes>,
         rows: Option<u32>,
     ) -> Result<Page, Fault> {
+        let mut query = KeyQuery::default();
+        query.prefix = prefix.clone();
+        query.after = after;
+        query.limit = rows;
+        self.query_keys(partition, &query).await
+    }
+
+    /// Like [`Self::page`]. Only a placement with journals can be read in reverse.
+    pub(crate) async fn query_keys(self, partition: u32, query: &KeyQuery) -> Result<Page, Fault> {
         let partition = self.placement.first_partition().unwrap_or(PartitionId(partition as u16));
         let scan = || {
             let page = request::Scan {
                 partition,
-                prefix: prefix.clone(),
-                after: after.clone(),
+                prefix: query.prefix.clone(),
+                after: query.after.clone(),
                 limit_bytes: u32::MAX,
-                limit_rows: rows,
+                limit_rows: query.limit,
                 keys_only: true,
                 level: None,
             };
-            scan_in(self.placement, page)
+            let mut operation = scan_in(self.placement, page);
+            match &mut operation {
+                ClientOperation::Range(range) => range.reverse = query.is_reverse,
+                _ => assert!(!query.is_reverse, "placement `key` is read only forwards"),
+            }
+            operation
         };
         let (response, memory) = if self.covers(partition) {
             self.fetch(RequestKind::Scan, scan).await?
@@ -267,6 +283,18 @@ impl<'a> Db<'a> {
                 Err(fault) => fault,
             };
             retry.after(fault).await?;
+        }
+    }
+
+    /// Those of the [partitions](Self::partitions) that can have keys with this prefix.
+    pub(crate) fn narrow(self, partitions: u32, prefix: &[u8]) -> Range<u32> {
+        let only = self.with_view(|view| {
+            let all = view.layout.as_ref()?.partitions();
+            self.placement.partition_of_range(all, prefix, &[], None)
+        });
+        match only.map(|partition| u32::from(partition.0)) {
+            Some(only) if self.placement == Placement::Tag && only < partitions => only..only + 1,
+            _ => 0..partitions,
         }
     }
 

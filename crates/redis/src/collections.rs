@@ -22,8 +22,10 @@
 
 mod algebra;
 mod arguments;
+pub(crate) mod build;
 mod convert;
 mod encoding;
+mod fields;
 mod hash;
 mod list;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ mod evaluate;
 mod events;
 mod keys;
 pub(crate) mod notifications;
+mod random_key;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use crate::{
     Reply, Slots, pipeline,
 };
 use keys::Listing;
+pub use random_key::KeyPicker;
 
 /// The keys of one command that are loaded together, if it treats each by itself.
 const KEYS_PER_PART: usize = 16;
@@ -57,6 +59,23 @@ pub trait Rows {
     /// Some of the keys that have a prefix, and come after a key. Unavailable by default.
     fn keys(&mut self, _prefix: &Bytes, _after: Option<&Bytes>) -> Result<KeyPage, Interruption> {
         Err(Interruption::Unavailable)
+    }
+
+    /// Like [`keys`](Self::keys), in either direction, and with a hint of how many are needed. By
+    /// default it calls that, and reads all keys with the prefix to go in reverse.
+    fn query_keys(&mut self, query: &KeyQuery) -> Result<KeyPage, Interruption> {
+        if !query.is_reverse {
+            return self.keys(&query.prefix, query.after.as_ref());
+        }
+        let (mut keys, mut last) = self.keys(&query.prefix, None)?;
+        while last.is_some() {
+            let (more, next) = self.keys(&query.prefix, last.as_ref())?;
+            keys.extend(more);
+            last = next;
+        }
+        keys.retain(|(key, _)| query.after.as_ref().is_none_or(|after| key < after));
+        keys.reverse();
+        Ok((keys, None))
     }
 
     /// The number of keys. Unavailable by default.
@@ -93,6 +112,20 @@ pub trait Rows {
 
 /// Keys in order with their types, and the key after which to go on, unless these are the last.
 pub type KeyPage = (Vec<(Bytes, Kind)>, Option<Bytes>);
+
+/// A request for a [`KeyPage`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyQuery {
+    /// What the keys start with.
+    pub prefix: Bytes,
+    /// Only the keys behind this one, in the direction of the query.
+    pub after: Option<Bytes>,
+    /// Whether the highest key comes first.
+    pub is_reverse: bool,
+    /// How many keys are needed at most.
+    pub limit: Option<u32>,
+}
 
 /// The inputs of a [`Database`] besides its keys.
 #[derive(Clone, Copy, Debug)]

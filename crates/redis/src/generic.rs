@@ -82,6 +82,7 @@ fn rename(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if args[1] != args[2] {
         slots.get(&args[2]).set(entry)?;
         stored::clear_cas(&mut slots.open(&args[2]))?;
+        stored::detach_value(&mut slots.open(&args[2]))?;
         slots.get(&args[1]).delete();
     }
     Ok(Reply::OK)

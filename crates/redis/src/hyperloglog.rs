@@ -25,10 +25,16 @@ pub(crate) const COMMANDS: &[Command] = &[
 const STEPS_PER_PASS: u64 = 1500;
 
 fn pfadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let value = stored::whole(slot)?;
+    let old = value.as_deref().map(Encoded::parse).transpose()?;
+    // Once a value is dense, most elements leave it unchanged.
+    if old.as_ref().is_some_and(|old| old.is_dense_and_covers(&args[2..])) {
+        return Ok(Reply::Integer(0));
+    }
     slot.budget().spend(STEPS_PER_PASS)?;
     let mut sketch = Sketch::new();
-    if let Some(value) = stored::whole(slot)? {
-        sketch.merge(&Encoded::parse(&value)?)?;
+    if let Some(old) = &old {
+        sketch.merge(old)?;
     }
     let mut is_changed = slot.entry().is_none();
     for element in &args[2..] {
@@ -43,9 +49,13 @@ fn pfadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 fn pfcount(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if let [_, key] = args
         && let Some(value) = stored::whole(&mut slots.open(key))?
-        && let Some(count) = Encoded::parse(&value)?.cached_count
     {
-        return Ok(Reply::Integer(count));
+        let encoded = Encoded::parse(&value)?;
+        if let Some(count) = encoded.cached_count {
+            return Ok(Reply::Integer(count));
+        }
+        slots.get(key).budget().spend(STEPS_PER_PASS)?;
+        return encoded.count().map(Reply::Integer);
     }
     slots.get(&args[1]).budget().spend(STEPS_PER_PASS)?;
     Ok(Reply::Integer(union(slots, &args[1..])?.count()))

@@ -8,7 +8,7 @@
 //! | type | first tree | second tree |
 //! |---|---|---|
 //! | list | elements by rank | |
-//! | hash | insertion number and value, by digest and field | |
+//! | hash | insertion number and value, by digest and field | the numbers of large fields |
 //! | set | digest and member | |
 //! | sorted set | score and member | score, by digest and member |
 //! | stream | entries by id | groups, consumers and pending entries |
@@ -23,6 +23,7 @@ mod tests;
 
 use bytes::Bytes;
 
+pub use crate::collections::build::{Loader, Order, Record};
 pub(crate) use open::{Draft, Extents, Key, KeySet, Open};
 pub(crate) use root::{Changes, MALFORMED, Root};
 pub use string::{Metadata, StringRoot};

@@ -20,13 +20,24 @@ pub struct Context {
     /// In a [`Database`](crate::database::Database), the maximum size of a string that is
     /// [paged](crate::paged::StringRoot). With 0, the default, no string becomes paged.
     pub max_string_bytes: usize,
+    /// Whether a paged hash gets an index of its large fields, with which `HKEYS` and `HSET` need
+    /// not read their values. No older version of this crate may then change the hash, because it
+    /// would leave the index stale. Off by default.
+    pub indexes_large_fields: bool,
 }
 
 impl Context {
     /// A context with a size limit of 1 MiB, and no default TTL.
     #[must_use]
     pub fn new(now_ms: u64, seed: u64) -> Self {
-        Self { now_ms, seed, max_value_bytes: 1 << 20, default_ttl_ms: None, max_string_bytes: 0 }
+        Self {
+            now_ms,
+            seed,
+            max_value_bytes: 1 << 20,
+            default_ttl_ms: None,
+            max_string_bytes: 0,
+            indexes_large_fields: false,
+        }
     }
 
     /// Advances the seed, and returns a pseudo-random number (SplitMix64).

@@ -129,6 +129,8 @@ pub struct ProcedureInput {
     pub storage_id: KeyspaceId,
     /// Its partition.
     pub partition: PartitionId,
+    /// The peer protocol that the cluster has switched to. No later leader has an older one.
+    pub protocol: u32,
 }
 
 impl ProcedureInput {

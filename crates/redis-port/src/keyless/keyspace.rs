@@ -1,14 +1,18 @@
 //! Commands over a whole database. They read or truncate all its partitions.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use kvorum_cluster::{Keyspace, View};
 use kvorum_frontend::{Right, random};
+use kvorum_redis::database::KeyPicker;
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::tier::weight;
+use kvorum_ring::Placement;
 use tokio::time::Instant;
 
 use crate::db::sizes::CONCURRENT_PARTITIONS;
@@ -62,23 +66,12 @@ pub(crate) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
     Ok(Reply::count(count))
 }
 
-/// Chooses among the first keys of the next partitions after a random one.
+/// Chooses a key from the next partitions after a random one.
 pub(crate) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let db = db.scanning();
     let time = TimeLimit::start();
     let partitions = db.partitions().await?;
-    let choose = |partition: u32| async move {
-        let mut after = None;
-        loop {
-            time.check(USE_SCAN)?;
-            let page = db.page(partition, &Bytes::new(), after, None).await?;
-            if !page.rows.is_empty() || page.next.is_none() {
-                let index = (random() as usize).checked_rem(page.rows.len());
-                return Ok::<_, Fault>(index.map(|index| page.rows[index].0.clone()));
-            }
-            after = page.next;
-        }
-    };
+    let choose = |partition| random_key_in(db, partition, time);
     let start = random() as u16;
     let mut read = 0;
     let mut width = 1;
@@ -93,6 +86,43 @@ pub(crate) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
         (read, width) = (read + width, CONCURRENT_PARTITIONS.min(4 * width));
     }
     Ok(Reply::Null)
+}
+
+async fn random_key_in(
+    db: Db<'_>,
+    partition: u32,
+    time: TimeLimit,
+) -> Result<Option<Bytes>, Fault> {
+    if db.placement == Placement::Key {
+        return any_of_first_page(db, partition, time).await;
+    }
+    let mut picker = KeyPicker::new(random());
+    loop {
+        time.check(USE_SCAN)?;
+        let page = db.query_keys(partition, picker.query()).await?;
+        let keys = page.rows.into_iter().map(|(key, _)| key).collect();
+        if let ControlFlow::Break(key) = picker.advance(keys, page.next) {
+            return Ok(key);
+        }
+    }
+}
+
+/// With placement `key`, a partition has a random sample of the keys, and is read only forwards.
+async fn any_of_first_page(
+    db: Db<'_>,
+    partition: u32,
+    time: TimeLimit,
+) -> Result<Option<Bytes>, Fault> {
+    let mut after = None;
+    loop {
+        time.check(USE_SCAN)?;
+        let page = db.page(partition, &Bytes::new(), after, None).await?;
+        if !page.rows.is_empty() || page.next.is_none() {
+            let index = (random() as usize).checked_rem(page.rows.len());
+            return Ok(index.map(|index| page.rows[index].0.clone()));
+        }
+        after = page.next;
+    }
 }
 
 pub(crate) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
@@ -218,7 +248,7 @@ struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     async fn start(db: Db<'a>, prefix: &Bytes) -> Result<Self, Fault> {
-        let unread = 0..db.partitions().await?;
+        let unread = db.narrow(db.partitions().await?, prefix);
         let reading = FuturesUnordered::new();
         Ok(Self { db, prefix: prefix.clone(), unread, reading, time: TimeLimit::start() })
     }

@@ -130,7 +130,13 @@ pub(crate) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
 impl Scan<'_> {
     /// Reads more and more partitions at a time, until it has enough keys.
     async fn read_from(&self, cursor: Cursor) -> Result<(Cursor, Rows), Fault> {
-        let partitions = self.db.partitions().await?;
+        let wanted = self.db.narrow(self.db.partitions().await?, &self.pattern.prefix);
+        let partitions = wanted.end;
+        let cursor = if cursor.partition() < wanted.start {
+            Cursor::at_start_of(wanted.start)
+        } else {
+            cursor
+        };
         let first = cursor.partition();
         if first >= partitions {
             return Ok((Cursor::ZERO, Rows::new()));

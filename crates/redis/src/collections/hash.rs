@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use super::convert::distinct;
 use super::encoding::{Element, Item};
+use super::splice::{add_to_trees, remove_names};
 use super::stored::Stored;
-use super::{sample, scan};
+use super::{fields, sample, scan};
 use crate::number::decimal::Decimal;
 use crate::number::{format_integer, parse_integer};
 use crate::table::Command;
@@ -34,11 +35,11 @@ pub(crate) const HASHES: &[Command] = &[
 ];
 
 fn hdel(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    read(slot, &args[2..])?.remove_all(slot, &args[2..])
+    remove_names(slot, Kind::Hash, &args[2..])
 }
 
 fn hexists(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::Integer(read(slot, &args[2..3])?.find(&args[2]).is_some().into()))
+    Ok(Reply::Integer(value_bytes(slot, &args[2])?.is_some().into()))
 }
 
 fn hget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
@@ -84,9 +85,14 @@ fn hincrbyfloat(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hkeys(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = Stored::whole(slot, Kind::Hash)?;
+    let hash = Stored::read(slot, Kind::Hash)?;
     slot.budget().fit::<Reply>(hash.len())?;
-    Ok(hash.list(hash.items(), false))
+    Ok(match &hash.root {
+        Some(root) => {
+            Reply::Array(fields::names(root, slot)?.into_iter().map(Reply::Bulk).collect())
+        }
+        None => hash.list(hash.items(), false),
+    })
 }
 
 fn hlen(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
@@ -119,18 +125,15 @@ fn hset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hsetnx(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot, &args[2..3])?;
-    let is_new = hash.find(&args[2]).is_none();
+    let is_new = value_bytes(slot, &args[2])?.is_none();
     if is_new {
-        set_field(slot, &hash, None, Item::field(&args[2], &args[3]))?;
+        set_fields(slot, &args[2..], "hsetnx")?;
     }
     Ok(Reply::Integer(is_new.into()))
 }
 
 fn hstrlen(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(
-        read(slot, &args[2..3])?.find(&args[2]).map_or(0, |field| field.item.value.len()),
-    ))
+    Ok(Reply::count(value_bytes(slot, &args[2])?.unwrap_or(0)))
 }
 
 fn hvals(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
@@ -141,6 +144,15 @@ fn hvals(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
 
 fn read(slot: &mut Key<'_>, names: &[Bytes]) -> Result<Stored, Error> {
     Stored::named(slot, Kind::Hash, names)
+}
+
+/// The size of a field's value, if the field exists.
+fn value_bytes(slot: &mut Key<'_>, name: &[u8]) -> Result<Option<usize>, Error> {
+    let hash = Stored::read(slot, Kind::Hash)?;
+    match &hash.root {
+        Some(root) => fields::value_bytes(root, slot, name),
+        None => Ok(hash.find(name).map(|field| field.item.value.len())),
+    }
 }
 
 fn set_field(
@@ -168,7 +180,10 @@ pub(super) fn set_items<'a>(
     items: impl Iterator<Item = Item<'a>>,
 ) -> Result<usize, Error> {
     let items = distinct(items);
-    let hash = Stored::named(slot, Kind::Hash, items.iter().map(|item| item.name))?;
+    let hash = Stored::read(slot, Kind::Hash)?;
+    if let Some(root) = hash.root {
+        return add_to_trees(slot, *root, items);
+    }
     let found = hash.find_all(items.iter().map(|item| item.name));
     let mut splice = hash.splice();
     for item in items {

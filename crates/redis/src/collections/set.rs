@@ -6,7 +6,7 @@ use super::algebra::{self, Operation};
 use super::arguments::{NEGATIVE_LIMIT, NO_KEYS, at_least, is, pop_count};
 use super::convert::distinct;
 use super::encoding::Item;
-use super::splice::store;
+use super::splice::{add_to_trees, remove_names, store};
 use super::stored::Stored;
 use super::{sample, scan};
 use crate::table::{Command, Keys};
@@ -40,9 +40,13 @@ fn sadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 pub(super) fn add(slot: &mut Key<'_>, members: &[Bytes]) -> Result<Reply, Error> {
-    let set = read(slot, members)?;
+    let set = Stored::read(slot, Kind::Set)?;
+    let items = members.iter().map(|name| Item::plain(name));
+    if let Some(root) = set.root {
+        return add_to_trees(slot, *root, items.collect()).map(Reply::count);
+    }
     let mut splice = set.splice();
-    let added = splice.insert_in_order(distinct(members.iter().map(|name| Item::plain(name))));
+    let added = splice.insert_in_order(distinct(items));
     splice.apply(slot)?;
     Ok(Reply::count(added))
 }
@@ -132,7 +136,7 @@ fn srandmember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn srem(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    read(slot, &args[2..])?.remove_all(slot, &args[2..])
+    remove_names(slot, Kind::Set, &args[2..])
 }
 
 fn sscan(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {

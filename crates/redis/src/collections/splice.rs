@@ -7,7 +7,7 @@ use kvorum_btree::Edit;
 
 use super::encoding::{Element, Elements, Item, encode, header_size, write_header};
 use super::stored::Stored;
-use super::trees;
+use super::{build, trees};
 use crate::paged::Root;
 use crate::{Entry, Error, Key, Kind, Reply};
 
@@ -128,6 +128,43 @@ impl<'a> Splice<'a> {
     }
 }
 
+/// Adds the members of a paged set, or sets distinct fields of a paged hash, without loading any
+/// first. Returns the number of new ones.
+pub(super) fn add_to_trees(
+    slot: &mut Key<'_>,
+    mut root: Root,
+    items: Vec<Item<'_>>,
+) -> Result<usize, Error> {
+    check_size(slot, 0, items.iter().copied())?;
+    let before = root.trees[0].len();
+    trees::update(&mut root, slot, [], items)?;
+    let added = (root.trees[0].len() - before) as usize;
+    // Setting a field counts as a write even if that has the same value.
+    if added > 0 || root.kind == Kind::Hash {
+        root.save(slot)?;
+    }
+    Ok(added)
+}
+
+/// Removes the elements of a hash or set that have these names, and returns their number.
+pub(super) fn remove_names(
+    slot: &mut Key<'_>,
+    kind: Kind,
+    names: &[Bytes],
+) -> Result<Reply, Error> {
+    let stored = Stored::read(slot, kind)?;
+    let before = stored.len();
+    let Some(mut root) = stored.root else { return stored.remove_all(slot, names) };
+    trees::update(&mut root, slot, names.iter().map(|name| Item::plain(name)), [])?;
+    let left = root.trees[0].len() as usize;
+    if left == 0 {
+        slot.delete();
+    } else if left < before {
+        root.save(slot)?;
+    }
+    Ok(Reply::count(before - left))
+}
+
 /// Replaces a key of any type, and its expiry, by ordered items. Returns their number.
 pub(super) fn store(slot: &mut Key<'_>, kind: Kind, items: &[Item<'_>]) -> Result<Reply, Error> {
     let bytes: usize = items.iter().map(|item| item.size(kind)).sum();
@@ -146,7 +183,7 @@ pub(super) fn store(slot: &mut Key<'_>, kind: Kind, items: &[Item<'_>]) -> Resul
 /// Stores an encoded collection, in pages if it is large, and keeps the expiry.
 pub(super) fn write(slot: &mut Key<'_>, kind: Kind, flat: Bytes) -> Result<(), Error> {
     if slot.has_pages() && flat.len() > MAX_FLAT_BYTES.min(slot.context().max_value_bytes) {
-        trees::build(slot, kind, &flat)
+        build::from_flat(slot, kind, &flat)
     } else {
         slot.update(kind, flat)
     }

@@ -4,9 +4,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use kvorum_btree::Edit;
 
 use super::encoding::{Elements, Item, encode, stored_score, write_header};
+use super::fields;
 use crate::paged::{Changes, Key, MALFORMED, Root};
 use crate::{Context, Error, Kind};
 
@@ -17,12 +17,8 @@ pub(super) const MEMBERS_PER_LOOKUP: usize = 8;
 /// Reading past this much costs about as much as another descent from the root.
 const MAX_GAP_BYTES: u64 = 2048;
 
-/// A large collection is built in this many parts, each with at least so many elements.
-const BUILD_PARTS: usize = 6;
-const MIN_BUILD_PART: usize = 16_384;
-
 /// The size of a digest, which is also the cursor of a scan, and of an insertion number.
-const SHORT_BYTES: usize = 6;
+pub(super) const SHORT_BYTES: usize = 6;
 pub(super) const SCORE_BYTES: usize = 8;
 
 pub(crate) fn flat_bytes(root: &Root) -> u64 {
@@ -101,8 +97,8 @@ pub(super) fn among(root: &Root, slot: &mut Key<'_>, names: &[&[u8]]) -> Result<
     let [first, .., last] = names else { return by_name(root, slot, names) };
     let tree = tree_of_names(root);
     let last = name_key(last);
-    let start = root.trees[tree].search(slot, &name_key(first))?.rank;
-    let end = root.trees[tree].search(slot, &last)?.rank;
+    let start = root.trees[tree].locate(slot, &name_key(first))?.rank;
+    let end = root.trees[tree].locate(slot, &last)?.rank;
     if end.saturating_sub(start) > (names.len() * MEMBERS_PER_LOOKUP) as u64 {
         return by_name(root, slot, names);
     }
@@ -117,7 +113,7 @@ pub(super) fn by_cursor(
     mut count: usize,
 ) -> Result<Bytes, Error> {
     let tree = tree_of_names(root);
-    let start = root.trees[tree].search(slot, &short(std::mem::take(cursor)))?.rank;
+    let start = root.trees[tree].locate(slot, &short(std::mem::take(cursor)))?.rank;
     let mut last = 0;
     let mut bytes = 0;
     excerpt(root, slot, tree, start, &mut |key, value| {
@@ -151,31 +147,16 @@ pub(super) fn whole(root: &Root, slot: &mut Key<'_>) -> Result<Bytes, Error> {
     Ok(encode(root.kind, &Vec::from_iter(items.into_iter().map(|(_, item)| item))))
 }
 
-/// Stores a flat collection in a new extent.
-pub(super) fn build(slot: &mut Key<'_>, kind: Kind, flat: &[u8]) -> Result<(), Error> {
-    let mut root = Root::create(slot, kind);
-    let mut items = items(kind, flat);
-    if kind == Kind::List {
-        root.trees[0].edit(slot, items.map(|item| Edit::insert(0, &[], item.name)))?;
-    } else {
-        // The changes take far more memory than their pages. Each part may rewrite all pages, so
-        // there are only a few.
-        let len = items.clone().count();
-        let part_len = len.div_ceil(BUILD_PARTS).max(MIN_BUILD_PART);
-        for _ in 0..len.div_ceil(part_len) {
-            update(&mut root, slot, [], items.by_ref().take(part_len))?;
-        }
-    }
-    root.save(slot)
-}
-
-/// Removes elements that have names, and then adds others. A field keeps its insertion number.
+/// Removes elements that have names, and then adds others.
 pub(super) fn update<'a>(
     root: &mut Root,
     slot: &mut Key<'_>,
     removed: impl IntoIterator<Item = Item<'a>>,
-    added: impl Iterator<Item = Item<'a>>,
+    added: impl IntoIterator<Item = Item<'a>>,
 ) -> Result<(), Error> {
+    if root.kind == Kind::Hash {
+        return fields::update(root, slot, removed, added);
+    }
     let has_scores = root.kind == Kind::SortedSet;
     let mut names = Changes::new();
     let mut scores = Changes::new();
@@ -184,21 +165,7 @@ pub(super) fn update<'a>(
         scores.extend(has_scores.then(|| (score_key(item), None)));
     }
     for item in added {
-        let key = name_key(item.name);
-        let value = match root.kind {
-            Kind::Hash if names.contains_key(&key) => {
-                let old = root.trees[0].search(slot, &key)?.value.unwrap_or_default();
-                [&short(read_short(&old)), item.value].concat()
-            }
-            Kind::Hash => {
-                let number = read_short(&root.header);
-                root.header = short(number + 1).to_vec().into();
-                [&short(number), item.value].concat()
-            }
-            Kind::SortedSet => sortable(item.score).to_be_bytes().into(),
-            _ => Vec::new(),
-        };
-        names.insert(key, Some(value));
+        names.insert(name_key(item.name), Some(name_value(root.kind, item, 0)));
         scores.extend(has_scores.then(|| (score_key(item), Some(Vec::new()))));
     }
     root.trees[tree_of_names(root)].update(slot, &names)?;
@@ -212,7 +179,8 @@ pub(crate) fn verify(root: &Root, slot: &mut Key<'_>) -> Result<(), Error> {
     let names: Vec<_> = items(root.kind, &flat).map(|item| item.name).collect();
     let is_valid = super::validate(root.kind, &flat).is_ok()
         && root.trees[tree_of_names(root)].len() == names.len() as u64
-        && (root.kind == Kind::List || by_name(root, slot, &names)? == flat);
+        && (root.kind == Kind::List || by_name(root, slot, &names)? == flat)
+        && (root.kind != Kind::Hash || fields::names(root, slot)? == names);
     if is_valid { Ok(()) } else { Err(MALFORMED) }
 }
 
@@ -236,24 +204,38 @@ fn read_score(bytes: &[u8]) -> Option<f64> {
     (!score.is_nan()).then_some(score)
 }
 
-fn tree_of_names(root: &Root) -> usize {
+pub(super) fn tree_of_names(root: &Root) -> usize {
     (root.kind == Kind::SortedSet).into()
 }
 
-/// A name after its digest, which is FNV-1a mixed by SplitMix64. It needs no secret, because names
-/// with the same digest are still found by comparison.
-fn name_key(name: &[u8]) -> Vec<u8> {
-    let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-    let digest = Context::new(0, name.iter().fold(0xcbf2_9ce4_8422_2325, mix)).random();
-    [&short(digest), name].concat()
+/// The key of an element in the tree of names: the name after its digest.
+pub(super) fn name_key(name: &[u8]) -> Vec<u8> {
+    [&short(digest(name)), name].concat()
 }
 
-fn short(number: u64) -> [u8; SHORT_BYTES] {
+/// The value of an element in the tree of names. Only a hash has the insertion `number`.
+pub(super) fn name_value(kind: Kind, item: Item<'_>, number: u64) -> Vec<u8> {
+    match kind {
+        Kind::Hash => [&short(number), item.value].concat(),
+        Kind::SortedSet => sortable(item.score).to_be_bytes().into(),
+        _ => Vec::new(),
+    }
+}
+
+/// The low bytes of FNV-1a mixed by SplitMix64. It needs no secret, because names with the same
+/// digest are still found by comparison.
+pub(super) fn digest(name: &[u8]) -> u64 {
+    let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+    let mixed = Context::new(0, name.iter().fold(0xcbf2_9ce4_8422_2325, mix)).random();
+    mixed % (1 << (8 * SHORT_BYTES))
+}
+
+pub(super) fn short(number: u64) -> [u8; SHORT_BYTES] {
     let [_, _, low @ ..] = number.to_be_bytes();
     low
 }
 
-fn read_short(bytes: &[u8]) -> u64 {
+pub(super) fn read_short(bytes: &[u8]) -> u64 {
     bytes.iter().take(SHORT_BYTES).fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 

@@ -1,20 +1,20 @@
 //! The commands that list, count or delete all keys, including the database's own writes.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 
-use super::{Database, MEMORY_PER_EFFECT, STEPS_PER_KEY};
+use super::{Database, KeyPicker, KeyQuery, MEMORY_PER_EFFECT, STEPS_PER_KEY};
 use crate::collections::{is, parse_cursor};
 use crate::number::parse_integer;
 use crate::run::Failure;
-use crate::{Budget, Command, Entry, Error, Kind, Reply, Slot, glob};
+use crate::{Budget, Command, Entry, Error, Kind, Reply, glob};
 
 const NOT_WHOLE: &str = "with placement tag, a script or transaction sees only one slot";
 
-/// `RANDOMKEY` chooses among this many keys.
-const RANDOM_CHOICES: usize = 1000;
+/// If a search needs more keys than the last page had, it asks for this many times as much.
+const PAGE_GROWTH: u32 = 4;
 
 /// A page of stored keys. It is kept, because a script may scan it in many small steps.
 pub(super) struct Listing {
@@ -23,6 +23,8 @@ pub(super) struct Listing {
     keys: Vec<(Bytes, Kind)>,
     /// The last key that it covers, unless it covers all the rest.
     last: Option<Bytes>,
+    /// The number of keys that it was asked for.
+    limit: Option<u32>,
 }
 
 struct Search<'a> {
@@ -53,13 +55,26 @@ impl Database<'_> {
             }
             "keys" => Reply::Array(self.find(&Search::of(&args[1]), budget)?),
             "scan" => self.scan(args, budget)?,
-            _ => {
-                let keys =
-                    self.find(&Search { limit: RANDOM_CHOICES, ..Search::of(b"*") }, budget)?;
-                let index = Slot::new(None, self.next_context()).random_below(keys.len().max(1));
-                keys.into_iter().nth(index).unwrap_or(Reply::Null)
-            }
+            _ => self.random_key(budget)?,
         })
+    }
+
+    fn random_key(&mut self, budget: &mut Budget) -> Result<Reply, Failure> {
+        let mut picker = KeyPicker::new(self.next_context().seed);
+        let stored = loop {
+            let (keys, last) = self.store.rows.query_keys(picker.query())?;
+            budget.spend(STEPS_PER_KEY * (1 + keys.len() as u64))?;
+            let keys = keys.into_iter().map(|(key, _)| key).collect();
+            if let ControlFlow::Break(key) = picker.advance(keys, last) {
+                break key;
+            }
+        };
+        if let Some(key) = stored.filter(|key| self.writes.get(key).is_none_or(Option::is_some)) {
+            return Ok(Reply::Bulk(key));
+        }
+        // The picker does not see the keys that this database has deleted or created itself.
+        let mut first = self.find(&Search { limit: 1, ..Search::of(b"*") }, budget)?;
+        Ok(first.pop().unwrap_or(Reply::Null))
     }
 
     /// Runs `FLUSHDB` by deleting each key. Like Redis, it publishes no notifications.
@@ -157,7 +172,7 @@ impl Database<'_> {
         let mut found = Vec::new();
         let mut bytes = 0;
         loop {
-            let listing = self.take_listing(&prefix, after.as_ref())?;
+            let listing = self.take_listing(&prefix, after.as_ref(), search.limit)?;
             let listing = self.listing.insert(listing);
             for (key, kind) in listing.merged(&self.writes, after.as_ref()) {
                 budget.spend(STEPS_PER_KEY)?;
@@ -180,17 +195,25 @@ impl Database<'_> {
         }
     }
 
-    /// A page that covers the keys right after `after`.
-    fn take_listing(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<Listing, Failure> {
-        if let Some(kept) = self.listing.take()
-            && kept.prefix == prefix
-            && kept.after.as_ref() <= after
-            && (kept.last.is_none() || after < kept.last.as_ref())
-        {
-            return Ok(kept);
+    /// A page that covers the keys right after `after`, for a search that needs `wanted` matches.
+    fn take_listing(
+        &mut self,
+        prefix: &Bytes,
+        after: Option<&Bytes>,
+        wanted: usize,
+    ) -> Result<Listing, Failure> {
+        let mut limit = u32::try_from(wanted).ok();
+        if let Some(kept) = self.listing.take().filter(|kept| kept.prefix == prefix) {
+            if kept.after.as_ref() <= after && (kept.last.is_none() || after < kept.last.as_ref()) {
+                return Ok(kept);
+            }
+            let grown = kept.limit.and_then(|limit| limit.checked_mul(PAGE_GROWTH));
+            limit = limit.zip(grown).map(|(wanted, grown)| wanted.max(grown));
         }
-        let (keys, last) = self.store.rows.keys(prefix, after)?;
-        Ok(Listing { prefix: prefix.clone(), after: after.cloned(), keys, last })
+        let query =
+            KeyQuery { prefix: prefix.clone(), after: after.cloned(), is_reverse: false, limit };
+        let (keys, last) = self.store.rows.query_keys(&query)?;
+        Ok(Listing { prefix: query.prefix, after: query.after, keys, last, limit })
     }
 }
 

@@ -8,7 +8,8 @@ use super::{MEMORY_PER_EFFECT, Rows};
 use crate::Interruption;
 use crate::paged::Extents;
 
-const MAX_CACHED_BYTES: usize = 512 << 10;
+/// Holds the leaves of a command with some 1,000 elements, which it finds first and then changes.
+const MAX_CACHED_BYTES: usize = 2 << 20;
 
 pub(super) struct Store<'a> {
     pub(super) rows: &'a mut dyn Rows,

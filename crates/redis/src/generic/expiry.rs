@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::number::parse_integer;
+use crate::strings::stored;
 use crate::table::{Command, quoted};
 use crate::{Entry, Error, Key, Reply, Slot};
 
@@ -116,7 +117,13 @@ pub(crate) fn set_expiry(slot: &mut Slot, expires_at_ms: Option<u64>) -> Result<
     }
 }
 
-fn expire(slot: &mut Slot, args: &[Bytes], form: TimeForm) -> Result<Reply, Error> {
+/// Like [`set_expiry`], for a command that leaves the value as it is.
+pub(crate) fn change_expiry(slot: &mut Key<'_>, expires_at_ms: Option<u64>) -> Result<(), Error> {
+    set_expiry(slot, expires_at_ms)?;
+    stored::detach_value(slot)
+}
+
+fn expire(slot: &mut Key<'_>, args: &[Bytes], form: TimeForm) -> Result<Reply, Error> {
     let (mut if_none, mut if_any, mut if_later, mut if_earlier) = (false, false, false, false);
     for option in &args[3..] {
         match &option.to_ascii_lowercase()[..] {
@@ -142,14 +149,14 @@ fn expire(slot: &mut Slot, args: &[Bytes], form: TimeForm) -> Result<Reply, Erro
         None => if_any || if_later,
     });
     if !is_refused {
-        set_expiry(slot, Some(at_ms))?;
+        change_expiry(slot, Some(at_ms))?;
     }
     Ok(Reply::Integer((!is_refused).into()))
 }
 
 fn persist(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     let had_expiry = slot.entry().is_some_and(|entry| entry.expires_at_ms.is_some());
-    set_expiry(slot, None).map(|()| Reply::Integer(had_expiry.into()))
+    change_expiry(slot, None).map(|()| Reply::Integer(had_expiry.into()))
 }
 
 /// The expiry, rounded to the nearest unit; -1 without one, and -2 without a key.

@@ -12,6 +12,8 @@
 
 use std::f64::consts::LOG2_E;
 
+use bytes::Bytes;
+
 use crate::Error;
 
 const INDEX_BITS: usize = 14;
@@ -48,6 +50,26 @@ impl<'a> Encoded<'a> {
         let count = i64::from_le_bytes(*count);
         Ok(Self { cached_count: (count >= 0).then_some(count), is_dense, body })
     }
+
+    /// Whether the value is dense, and adding the elements would change none of its registers.
+    pub(super) fn is_dense_and_covers(&self, elements: &[Bytes]) -> bool {
+        let covers = |element: &Bytes| {
+            let (index, rank) = register_of(element);
+            unpack(&self.body.as_chunks().0[index / 4])[index % 4] >= rank
+        };
+        self.is_dense && elements.iter().all(covers)
+    }
+
+    /// The estimate, without decoding the registers first.
+    pub(super) fn count(&self) -> Result<i64, Error> {
+        if self.is_dense {
+            return Ok(estimate(histogram(self.body.as_chunks().0.iter().map(unpack))));
+        }
+        let mut histogram = [0; 64];
+        let add = |_, length, rank| histogram[usize::from(rank)] += length as u32;
+        visit_runs(self.body, add).ok_or(CORRUPT)?;
+        Ok(estimate(histogram))
+    }
 }
 
 /// A decoded HyperLogLog.
@@ -66,9 +88,8 @@ impl Sketch {
 
     /// Returns whether a register has changed.
     pub(super) fn add(&mut self, element: &[u8]) -> bool {
-        let hash = murmur_hash_64a(element);
-        let rank = ((hash >> INDEX_BITS) | (1 << RANK_BITS)).trailing_zeros() as u8 + 1;
-        let register = &mut self.registers[hash as usize % REGISTERS];
+        let (index, rank) = register_of(element);
+        let register = &mut self.registers[index];
         let is_higher = rank > *register;
         *register = rank.max(*register);
         is_higher
@@ -80,29 +101,16 @@ impl Sketch {
         }
         self.is_dense = true;
         let groups = self.registers.as_chunks_mut::<4>().0.iter_mut();
-        for (group, &[low, middle, high]) in groups.zip(other.body.as_chunks().0) {
-            let bits = u32::from_le_bytes([low, middle, high, 0]);
-            for (index, register) in group.iter_mut().enumerate() {
-                *register = (*register).max((bits >> (6 * index)) as u8 & 0x3f);
+        for (group, packed) in groups.zip(other.body.as_chunks().0) {
+            for (register, rank) in group.iter_mut().zip(unpack(packed)) {
+                *register = (*register).max(rank);
             }
         }
         Ok(())
     }
 
-    /// Otmar Ertl's improved estimator, from "New cardinality estimation algorithms for
-    /// HyperLogLog sketches". The order of the operations decides how the result is rounded.
     pub(super) fn count(&self) -> i64 {
-        let mut histogram = [0_u32; 64];
-        for &rank in &self.registers {
-            histogram[usize::from(rank)] += 1;
-        }
-        let histogram = histogram.map(f64::from);
-        let size = REGISTERS as f64;
-        let saturated = size * tau(1.0 - histogram[RANK_BITS + 1] / size);
-        let sum =
-            histogram[1..=RANK_BITS].iter().rfold(saturated, |sum, count| (sum + count) / 2.0);
-        let empty = size * sigma(histogram[0] / size);
-        (LOG2_E / 2.0 * size * size / (sum + empty)).round() as i64
+        estimate(histogram(self.registers.as_chunks().0.iter().copied()))
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -112,23 +120,14 @@ impl Sketch {
         [&b"HYLL"[..], &[encoding, 0, 0, 0], &STALE_COUNT, &body].concat()
     }
 
-    /// Fails unless the runs cover exactly all registers.
-    fn merge_sparse(&mut self, mut runs: &[u8]) -> Option<()> {
-        let mut rest = &mut self.registers[..];
-        while let Some(&code) = runs.split_off_first() {
-            let last = match code >> 6 {
-                0 => code.into(),
-                1 => u16::from_be_bytes([code & 0x3f, *runs.split_off_first()?]),
-                _ => (code & 3).into(),
-            };
-            let run = rest.split_off_mut(..=usize::from(last))?;
-            if code >= 0x80 {
-                for register in run {
-                    *register = (*register).max(((code >> 2) & 0x1f) + 1);
+    fn merge_sparse(&mut self, runs: &[u8]) -> Option<()> {
+        visit_runs(runs, |start, length, rank| {
+            if rank > 0 {
+                for register in &mut self.registers[start..start + length] {
+                    *register = (*register).max(rank);
                 }
             }
-        }
-        rest.is_empty().then_some(())
+        })
     }
 
     /// Fails if a rank is too high, or the result too long.
@@ -153,6 +152,62 @@ impl Sketch {
             |&[a, b, c, d]: &[u8; 4]| [a | (b << 6), (b >> 2) | (c << 4), (c >> 4) | (d << 2)];
         self.registers.as_chunks().0.iter().flat_map(pack).collect()
     }
+}
+
+/// The index of an element's register, and the element's rank.
+fn register_of(element: &[u8]) -> (usize, u8) {
+    let hash = murmur_hash_64a(element);
+    let rank = ((hash >> INDEX_BITS) | (1 << RANK_BITS)).trailing_zeros() as u8 + 1;
+    (hash as usize % REGISTERS, rank)
+}
+
+/// Four registers of the dense encoding.
+fn unpack(&[low, middle, high]: &[u8; 3]) -> [u8; 4] {
+    let bits = u32::from_le_bytes([low, middle, high, 0]);
+    [bits, bits >> 6, bits >> 12, bits >> 18].map(|bits| bits as u8 & 0x3f)
+}
+
+/// Visits the first register, the length and the rank of each run of the sparse encoding. Fails
+/// unless the runs cover exactly all registers.
+fn visit_runs(mut runs: &[u8], mut visit: impl FnMut(usize, usize, u8)) -> Option<()> {
+    let mut start = 0;
+    while let Some(&code) = runs.split_off_first() {
+        let (last, rank) = match code >> 6 {
+            0 => (code.into(), 0),
+            1 => (u16::from_be_bytes([code & 0x3f, *runs.split_off_first()?]), 0),
+            _ => ((code & 3).into(), ((code >> 2) & 0x1f) + 1),
+        };
+        let length = usize::from(last) + 1;
+        if start + length > REGISTERS {
+            return None;
+        }
+        visit(start, length, rank);
+        start += length;
+    }
+    (start == REGISTERS).then_some(())
+}
+
+/// The number of registers with each rank.
+fn histogram(groups: impl Iterator<Item = [u8; 4]>) -> [u32; 64] {
+    // Neighbours often have the same rank, and would wait for each other's update of one counter.
+    let mut lanes = [[0; 64]; 4];
+    for group in groups {
+        for (lane, rank) in lanes.iter_mut().zip(group) {
+            lane[usize::from(rank & 0x3f)] += 1;
+        }
+    }
+    std::array::from_fn(|rank| lanes.iter().map(|lane| lane[rank]).sum())
+}
+
+/// Otmar Ertl's improved estimator, from "New cardinality estimation algorithms for HyperLogLog
+/// sketches". The order of the operations decides how the result is rounded.
+fn estimate(histogram: [u32; 64]) -> i64 {
+    let histogram = histogram.map(f64::from);
+    let size = REGISTERS as f64;
+    let saturated = size * tau(1.0 - histogram[RANK_BITS + 1] / size);
+    let sum = histogram[1..=RANK_BITS].iter().rfold(saturated, |sum, count| (sum + count) / 2.0);
+    let empty = size * sigma(histogram[0] / size);
+    (LOG2_E / 2.0 * size * size / (sum + empty)).round() as i64
 }
 
 /// The correction for empty registers: x + Σ x^(2^k) · 2^(k-1), for k from 1.

@@ -43,7 +43,10 @@ pub struct StringRoot {
 
 impl StringRoot {
     /// The size of a full page.
-    pub(crate) const PAGE_BYTES: usize = 16 << 10;
+    pub const PAGE_BYTES: usize = 16 << 10;
+    /// A write that keeps most of a longer string, such as an append or a new expiry, moves the
+    /// string into pages. Later ones then need not copy it.
+    pub const MAX_COPIED_BYTES: usize = 64 << 10;
     /// The most by which a root exceeds the string in it, even together with its extent.
     pub const OVERHEAD_BYTES: usize = 40;
 

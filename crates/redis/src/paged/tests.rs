@@ -1,3 +1,4 @@
+mod costs;
 mod dump;
 mod geo;
 
@@ -14,6 +15,8 @@ struct Disk {
     pages: BTreeMap<(u128, u32), Bytes>,
     last_id: u128,
     page_reads: usize,
+    read_bytes: usize,
+    max_string_bytes: usize,
     is_cold: bool,
     is_resumed: bool,
 }
@@ -26,6 +29,7 @@ impl Rows for Disk {
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
         self.page_reads += 1;
         let page = self.pages.get(&(id, number)).cloned();
+        self.read_bytes += page.as_ref().map_or(0, Bytes::len);
         if self.is_cold { Err(Interruption::Unavailable) } else { Ok(page) }
     }
 
@@ -39,6 +43,8 @@ impl Disk {
     fn transact(&mut self, work: impl FnOnce(&mut Database<'_>)) -> Effects {
         let mut settings = Settings::new(0, Context::new(1_000_000, 0));
         settings.is_resumed = self.is_resumed;
+        settings.context.max_string_bytes = self.max_string_bytes;
+        settings.context.indexes_large_fields = true;
         let mut database = Database::new(self, settings);
         work(&mut database);
         let effects = database.into_effects();
@@ -109,7 +115,8 @@ fn paged_and_flat_collections_behave_alike() {
     for templates in [
         "RPUSH k V V V V,LPUSH k V V V V,LPOP k,RPOP k 2,LINDEX k N,LSET k N V,LRANGE k N N,\
          LREM k N V,LINSERT k AFTER V V,LPOS k V RANK N,RPOPLPUSH k k,LTRIM k 1 -2",
-        "HSET k V V N V V N,HDEL k V N,HINCRBY k V N,HMGET k V N,HGETALL k,HSCAN k 0",
+        "HSET k V V N V V N,HDEL k V N,HINCRBY k V N,HMGET k V N,HGETALL k,HSCAN k 0,HKEYS k,\
+         HEXISTS k V,HSTRLEN k N,HSETNX k N V,HSET k N V",
         "SADD k V N V,SREM k V N,SMISMEMBER k V N,SADD j N,SINTER k j,SDIFFSTORE k k j",
         "ZADD k N V N V N V N V,ZINCRBY k N V,ZREM k V,ZREVRANK k V,ZPOPMAX k,ZCOUNT k (0 N,\
          ZRANGE k N N BYSCORE REV LIMIT 1 5,ZREMRANGEBYRANK k 3 4,ZRANGESTORE k k 1 -1",

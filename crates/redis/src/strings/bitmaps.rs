@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::stored::{self, Patch};
 use crate::number::parse_integer;
+use crate::paged::StringRoot;
 use crate::strings::{REDIS_MAX_BYTES, clamp_range};
 use crate::table::{Command, Keys};
 use crate::{Entry, Error, Key, KeySet, Kind, Reply};
@@ -35,6 +36,10 @@ pub(crate) const COMMANDS: &[Command] = &[
 
 const BAD_OFFSET: Error = Error::fixed("ERR bit offset is not an integer or out of range");
 
+/// A long range is read in parts of this many bits. They stay in the processor's cache, and a
+/// search reads none after its match.
+const WINDOW_BITS: u64 = 8 * StringRoot::PAGE_BYTES as u64;
+
 /// The bytes of a string that hold a range of bits.
 struct Window {
     bytes: Bytes,
@@ -51,6 +56,37 @@ impl Window {
         let start = first - first % 8;
         Ok(Self { bytes, start, first: first - start, last: last - start })
     }
+
+    fn count_ones(&self) -> usize {
+        let Self { bytes, first, last, .. } = self;
+        let (words, rest) = bytes.as_chunks();
+        let words = words.iter().map(|word| u64::from_ne_bytes(*word));
+        let words = words.chain(rest.iter().copied().map(u64::from));
+        let in_bytes: usize = words.map(|word| word.count_ones() as usize).sum();
+        let outside = (first & !7..*first).chain(last + 1..=last | 7);
+        in_bytes - outside.filter(|&offset| bit_at(bytes, offset)).count()
+    }
+
+    /// The offset in the string of the first bit with this value.
+    fn find(&self, wanted: bool) -> Option<u64> {
+        const BLOCK_BYTES: usize = 32;
+
+        let &Self { ref bytes, start, first, last } = self;
+        // Looks at the bits of the first byte, and then at those from the next block with a match.
+        let without_match = [if wanted { 0x00 } else { 0xff }; BLOCK_BYTES];
+        let (blocks, _) = bytes[1..].as_chunks::<BLOCK_BYTES>();
+        let skipped = blocks.iter().take_while(|block| **block == without_match).count();
+        let later = 8 * (1 + skipped * BLOCK_BYTES) as u64..=last;
+        let mut candidates = (first..=last.min(7)).chain(later);
+        candidates.find(|&offset| bit_at(bytes, offset) == wanted).map(|offset| start + offset)
+    }
+}
+
+/// Divides a range of bits into the first and last bit of each window.
+fn windows(first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
+    (first / WINDOW_BITS..=last / WINDOW_BITS).map(move |number| {
+        (first.max(number * WINDOW_BITS), last.min((number + 1) * WINDOW_BITS - 1))
+    })
 }
 
 /// Parses an offset that counts in units of this many bits.
@@ -104,13 +140,11 @@ fn bitcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let Some((first, last)) = bit_range(length, start, end, parse_unit(args.get(4))?) else {
         return Ok(Reply::Integer(0));
     };
-    let Window { bytes, first, last, .. } = Window::read(slot, first, last)?;
-    let (words, rest) = bytes.as_chunks();
-    let words = words.iter().map(|word| u64::from_ne_bytes(*word));
-    let words = words.chain(rest.iter().copied().map(u64::from));
-    let in_bytes: usize = words.map(|word| word.count_ones() as usize).sum();
-    let outside = (first & !7..first).chain(last + 1..=last | 7);
-    Ok(Reply::count(in_bytes - outside.filter(|&offset| bit_at(&bytes, offset)).count()))
+    let mut count = 0;
+    for (first, last) in windows(first, last) {
+        count += Window::read(slot, first, last)?.count_ones();
+    }
+    Ok(Reply::count(count))
 }
 
 fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
@@ -129,17 +163,13 @@ fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let Some((first, last)) = bit_range(length, start.unwrap_or(0), end.unwrap_or(-1), unit) else {
         return Ok(Reply::Integer(-1));
     };
-    let Window { bytes, start, first, last } = Window::read(slot, first, last)?;
-    // Looks at the bits of the first byte, and then at those of the next byte that has a match.
-    let next = (first / 8 + 1) as usize;
-    let without_match = if wanted { 0x00 } else { 0xff };
-    let later = &bytes[next..=(last / 8) as usize];
-    let skipped = later.iter().take_while(|&&byte| byte == without_match).count();
-    let mut candidates = (first..=last.min(first | 7)).chain((next + skipped) as u64 * 8..=last);
-    let found = candidates.find(|&offset| bit_at(&bytes, offset) == wanted);
+    for (first, last) in windows(first, last) {
+        if let Some(offset) = Window::read(slot, first, last)?.find(wanted) {
+            return Ok(Reply::Integer(offset.cast_signed()));
+        }
+    }
     // Without an explicit end, the string goes on with clear bits.
-    let found = found.or((!wanted && end.is_none()).then_some(last + 1));
-    Ok(Reply::Integer(found.map_or(-1, |offset| (start + offset).cast_signed())))
+    Ok(Reply::Integer(if !wanted && end.is_none() { (last + 1).cast_signed() } else { -1 }))
 }
 
 /// The number of bits that a bound of a range counts in.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::stored;
-use crate::generic::expiry::{TimeForm, invalid_time, set_expiry};
+use crate::generic::expiry::{TimeForm, change_expiry, invalid_time};
 use crate::number::parse_integer;
 use crate::{Entry, Error, Key, KeySet, Kind, Reply, Slot};
 
@@ -127,9 +127,9 @@ pub(super) fn getex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> 
     match options.expiry {
         Some(Expiry::At(form, time)) => {
             let at_ms = deadline(slot, form, time, "getex")?;
-            set_expiry(slot, Some(at_ms))?;
+            change_expiry(slot, Some(at_ms))?;
         }
-        Some(Expiry::Keyword) => set_expiry(slot, None)?,
+        Some(Expiry::Keyword) => change_expiry(slot, None)?,
         None => {}
     }
     Ok(Reply::Bulk(value))

@@ -12,8 +12,6 @@ use crate::paged::{Draft, MALFORMED, Metadata, StringRoot};
 use crate::{Entry, Error, Extent, Key, KeySet, Kind, Slot};
 
 const PAGE_BYTES: usize = StringRoot::PAGE_BYTES;
-/// A partial write pages a longer string, so that the next ones need not copy all of it.
-const MAX_COPIED_BYTES: usize = 64 << 10;
 
 /// Bytes that replace those from an offset on.
 pub(crate) struct Patch<'a> {
@@ -75,7 +73,7 @@ pub(crate) fn patch(
         slot.check_string(length)?;
     }
     if let Some(value) = old.value() {
-        if length <= MAX_COPIED_BYTES || slot.context().max_string_bytes == 0 || !slot.has_pages() {
+        if !should_have_pages(slot, length) {
             slot.budget().spend_bytes(length - value.len())?;
             let mut copy = vec![0; length];
             copy[..value.len()].copy_from_slice(value);
@@ -128,6 +126,26 @@ pub(crate) fn move_to_pages(slot: &mut Key<'_>) -> Result<(), Error> {
         }
         _ => Ok(()),
     }
+}
+
+/// Moves a long string into pages, if the command has written its entry only to change its expiry
+/// or its key. The next such command then writes just the root.
+pub(crate) fn detach_value(slot: &mut Key<'_>) -> Result<(), Error> {
+    let is_string = slot.entry().is_some_and(|entry| entry.kind == Kind::String);
+    if is_string
+        && slot.is_changed()
+        && should_have_pages(slot, slot.size())
+        && let Some(root) = root(slot)?
+        && let Some(value) = root.value()
+    {
+        write_pages(slot, value)?;
+        save(slot, &StringRoot::paged(value.len(), root.metadata))?;
+    }
+    Ok(())
+}
+
+fn should_have_pages(slot: &Key<'_>, length: usize) -> bool {
+    length > StringRoot::MAX_COPIED_BYTES && slot.context().max_string_bytes > 0 && slot.has_pages()
 }
 
 /// The string's root, or an equivalent of a plain string. Its pages can then be read.

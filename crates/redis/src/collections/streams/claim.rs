@@ -7,6 +7,7 @@ use super::record::{PENDING, Pending};
 use super::{Stream, StreamId, clamped, no_key_or_group, text};
 use crate::collections::is;
 use crate::number::parse_integer;
+use crate::paged::MALFORMED;
 use crate::{Error, Key, Reply};
 
 const DEFAULT_COUNT: u64 = 100;
@@ -114,10 +115,10 @@ impl Claim {
 
     /// Claims an entry if it is idle. One that has been deleted is no longer pending.
     fn attempt(&mut self, stream: &mut Stream<'_>, id: StreamId) -> Result<(), Error> {
-        let Some(entry) = stream.entry(id)? else {
+        if !stream.has_entry(id)? {
             self.deleted.push(id.reply());
             return stream.acknowledge(&self.group, id).map(drop);
-        };
+        }
         let now_ms = stream.now_ms();
         let before = match stream.pending(&self.group, id)? {
             Some(old) if now_ms.saturating_sub(old.delivered_at_ms) >= self.min_idle_ms => {
@@ -136,7 +137,12 @@ impl Claim {
         };
         stream.see(&self.group, &self.consumer, 1)?;
         stream.assign(&self.group, &pending)?;
-        self.claimed.push(if self.returns_ids { id.reply() } else { stream.reply(entry)? });
+        if self.returns_ids {
+            self.claimed.push(id.reply());
+        } else {
+            let entry = stream.entry(id)?.ok_or(MALFORMED)?;
+            self.claimed.push(stream.reply(entry)?);
+        }
         Ok(())
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn xdel(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let mut count = 0;
     for text in if stream.exists() { &args[2..] } else { &[] } {
         let id = StreamId::parse(text)?;
-        if stream.entry(id)?.is_some() {
+        if stream.has_entry(id)? {
             stream.set(id_key(ENTRY, &[], id), None)?;
             stream.metadata.max_deleted_id = stream.metadata.max_deleted_id.max(id);
             count += 1;

@@ -163,8 +163,8 @@ impl<'a> Stream<'a> {
         while end.pop_if(|byte| *byte == u8::MAX).is_some() {}
         *end.last_mut().expect("the tag is left") += 1;
         let tree = tree_of(start[0]);
-        let start = self.root.trees[tree].search(&mut self.slot, start)?.rank;
-        let end = self.root.trees[tree].search(&mut self.slot, &end)?.rank;
+        let start = self.root.trees[tree].locate(&mut self.slot, start)?.rank;
+        let end = self.root.trees[tree].locate(&mut self.slot, &end)?.rank;
         Ok(Span { tree, prefix_bytes, ranks: start..end.max(start) })
     }
 
@@ -210,6 +210,16 @@ impl<'a> Stream<'a> {
         self.get(ENTRY, &[], &id.0.to_be_bytes())
     }
 
+    /// Whether an entry exists. A large one is not read.
+    pub(super) fn has_entry(&mut self, id: StreamId) -> Result<bool, Error> {
+        let key = id_key(ENTRY, &[], id);
+        self.slot.budget().spend(STEPS_PER_RECORD)?;
+        Ok(match self.changes[0].get(&key) {
+            Some(value) => value.is_some(),
+            None => self.root.trees[0].locate(&mut self.slot, &key)?.value_bytes.is_some(),
+        })
+    }
+
     /// The reply for an entry from [`entry`](Self::entry), whose memory has not been counted.
     pub(super) fn reply(&mut self, entry: Entry) -> Result<Reply, Error> {
         self.slot.budget().reserve(entry.memory_bytes())?;
@@ -218,14 +228,21 @@ impl<'a> Stream<'a> {
 
     /// The id of the first entry, or `0-0`.
     pub(super) fn first_id(&mut self) -> Result<StreamId, Error> {
-        let first = self.all(ENTRY, &[])?.first(1);
-        Ok(self.list(&first)?.pop().unwrap_or_default())
+        self.id_at(0)
     }
 
     /// The id of the last entry, or `0-0`.
     pub(super) fn top_id(&mut self) -> Result<StreamId, Error> {
-        let last = self.all(ENTRY, &[])?.last(1);
-        Ok(self.list(&last)?.pop().unwrap_or_default())
+        self.id_at(self.len().saturating_sub(1))
+    }
+
+    fn id_at(&mut self, rank: u64) -> Result<StreamId, Error> {
+        let mut id = Ok(StreamId::default());
+        self.root.trees[0].scan_keys(&mut self.slot, rank..rank + 1, |key, _| {
+            id = StreamId::decode(key.get(1..).unwrap_or_default(), &[]);
+            false
+        })?;
+        id
     }
 
     pub(super) fn group(&mut self, name: &[u8]) -> Result<Option<Group>, Error> {

@@ -91,6 +91,7 @@ impl<'a> Evaluator<'a> {
                 keyspace,
                 storage_id,
                 partition,
+                protocol: cx.view().protocol(),
             },
             is_clock_confirmed,
             expired_ms: expired_ms(cx, storage_id).filter(|_| is_clock_confirmed),
