@@ -21,6 +21,8 @@ const MAX_KEY_BYTES: usize = 250;
 
 const UNKNOWN: &str = "ERROR";
 const BAD_FORMAT: &str = "CLIENT_ERROR bad command line format";
+/// It begins with memcached's own reply, which clients may look for.
+const LONG_KEY: &str = "CLIENT_ERROR bad command line format: a key has at most 250 bytes";
 pub(crate) const TOO_LARGE: &str = "SERVER_ERROR object too large for cache";
 
 #[derive(Debug, PartialEq)]
@@ -218,7 +220,11 @@ fn parse_time(word: &[u8]) -> Option<i64> {
 }
 
 fn check_key(key: Bytes) -> Result<Bytes, &'static str> {
-    if (1..=MAX_KEY_BYTES).contains(&key.len()) { Ok(key) } else { Err(BAD_FORMAT) }
+    match key.len() {
+        0 => Err(BAD_FORMAT),
+        1..=MAX_KEY_BYTES => Ok(key),
+        _ => Err(LONG_KEY),
+    }
 }
 
 fn reply(line: &'static str, is_quiet: bool) -> Request {

@@ -100,6 +100,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
             item.root.metadata.cas = Some(item.cas());
             item.root.metadata.has_winner |= outcome.has_won;
             self.update_expiry(command, &mut item);
+            self.items.detach_value(&mut item);
             self.items.put(&command.key, &mut item)?;
             outcome.ttl = self.items.ttl_seconds(&item);
         }
@@ -177,11 +178,12 @@ impl<'a, 'b> Evaluator<'a, 'b> {
         {
             return Err(Status::TooLarge.into());
         }
-        let mut parts = [self.items.value(&old)?, command.value.clone()];
-        if command.verb() == Verb::Prepend {
-            parts.reverse();
-        }
-        let item = Item::new(parts.concat().into(), old.root.metadata.flags, old.expires_at_ms);
+        let item = if command.verb() == Verb::Append {
+            self.items.append(&old, &command.value)?
+        } else {
+            let value = [command.value.clone(), self.items.value(&old)?].concat();
+            Item::new(value.into(), old.root.metadata.flags, old.expires_at_ms)
+        };
         self.write(command, item)
     }
 
@@ -197,6 +199,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
             item.root.metadata.is_stale = true;
             item.root.metadata.has_winner = false;
             self.update_expiry(command, &mut item);
+            self.items.detach_value(&mut item);
         }
         self.write(command, item)
     }

@@ -15,6 +15,8 @@ pub(super) struct Item {
     pub(super) pages: Pages,
     pub(super) expires_at_ms: Option<u64>,
     pub(super) version: u64,
+    /// The pages to write with the item, by number.
+    changed_pages: Vec<(u32, Bytes)>,
 }
 
 #[derive(Clone, Copy)]
@@ -38,6 +40,7 @@ impl Item {
             pages: Pages::None,
             expires_at_ms,
             version: 0,
+            changed_pages: Vec::new(),
         }
     }
 
@@ -89,6 +92,41 @@ impl Items<'_, '_> {
         key.len() + length <= self.input.pair_bytes || length <= self.input.max_value_bytes
     }
 
+    /// Moves a long value into pages, before a write that keeps it. The next such write then stores
+    /// just the root.
+    pub(super) fn detach_value(&self, item: &mut Item) {
+        if let Some(value) = item.root.value()
+            && value.len() > StringRoot::MAX_COPIED_BYTES
+            && self.input.max_value_bytes > 0
+        {
+            item.changed_pages = (0..).zip(StringRoot::split(value)).collect();
+            item.root = StringRoot::paged(value.len(), item.root.metadata);
+            item.pages = Pages::Owned(Extent::new(new_extent_id(), item.root.page_count()));
+        }
+    }
+
+    /// The item with more bytes at its end, and with no metadata but its flags. Of a value in
+    /// pages, only the last page is read and written again.
+    pub(super) fn append(&mut self, old: &Item, more: &Bytes) -> Result<Item, Stop> {
+        let mut new = Item::new(Bytes::new(), old.root.metadata.flags, old.expires_at_ms);
+        let Pages::Owned(extent) = old.pages else {
+            let value = [self.value(old)?, more.clone()].concat();
+            new.root = StringRoot::inline(value.into(), new.root.metadata);
+            self.detach_value(&mut new);
+            return Ok(new);
+        };
+        let length = old.root.length();
+        let kept_pages = length / StringRoot::PAGE_BYTES;
+        let last = old.root.read(kept_pages * StringRoot::PAGE_BYTES..length, |number| {
+            self.rows.get_page(extent.id(), number)?.ok_or(Stop::from(Status::Lost))
+        })?;
+        let end = Bytes::from([last, more.clone()].concat());
+        new.changed_pages = (kept_pages as u32..).zip(StringRoot::split(&end)).collect();
+        new.root = StringRoot::paged(length + more.len(), new.root.metadata);
+        new.pages = Pages::Owned(Extent::new(extent.id(), new.root.page_count()));
+        Ok(new)
+    }
+
     /// Stores an item, and gives it its version.
     pub(super) fn put(&mut self, key: &[u8], item: &mut Item) -> Result<(), Stop> {
         // A client may read between two writes of one call, so each needs a cas value of its own.
@@ -97,6 +135,11 @@ impl Items<'_, '_> {
         if item.expires_at_ms.is_some_and(|at_ms| at_ms <= self.input.unix_ms) {
             self.rows.delete(key);
             return Ok(());
+        }
+        if let Pages::Owned(extent) = item.pages {
+            for (number, page) in item.changed_pages.drain(..) {
+                self.rows.put_page(extent.id(), number, page);
+            }
         }
         let mut row = item.paged_row().unwrap_or_else(|| self.row_of(key, &item.root));
         row.expires_at_ms = item.expires_at_ms;
@@ -135,7 +178,7 @@ impl Items<'_, '_> {
         if root.metadata == Metadata::default() && value.len() <= room {
             return Row::new(value.clone());
         }
-        let mut extent = Extent::new(u128::from(random()) << 64 | u128::from(random()), 0);
+        let mut extent = Extent::new(new_extent_id(), 0);
         let mut row = if value.len() + StringRoot::OVERHEAD_BYTES <= room {
             Row::new(root.encode())
         } else {
@@ -148,4 +191,8 @@ impl Items<'_, '_> {
         row.extent = Some(extent);
         row
     }
+}
+
+fn new_extent_id() -> u128 {
+    u128::from(random()) << 64 | u128::from(random())
 }

@@ -20,6 +20,9 @@ fn the_value_of_a_refused_command_does_not_run() {
         let requests = parse_all(format!("{line}\r\nflush_all\r\nversion\r\n").as_bytes(), 7);
         assert!(matches!(requests[..], [Request::Reply(_), Request::Version]), "{requests:?}");
     }
+    for line in [format!("get {long_key}\r\n"), format!("set {long_key} 0 0 0\r\n\r\n")] {
+        assert_eq!(parse_all(line.as_bytes(), 7), [Request::Reply(super::LONG_KEY)]);
+    }
     assert_eq!(parse_all(b"POST / HTTP/1.1\r\n\r\nflush_all\r\n", 7), [Request::Close(Vec::new())]);
 }
 

@@ -31,7 +31,7 @@ pub(super) fn parse(name: &[u8], words: Words) -> Result<Line, &'static str> {
             let Some(length) = parse_length(&args[3]) else {
                 return Ok(Line::Whole(reply(BAD_FORMAT, is_quiet)));
             };
-            let command = storage(name, &args).ok_or(BAD_FORMAT);
+            let command = storage(name, &args);
             return Ok(Line::WithValue(request(command, Form::Word("STORED")), length));
         }
         (b"delete", 1..=3) => request(delete(options), Form::Word("DELETED")),
@@ -77,7 +77,7 @@ fn retrieval(name: &[u8], mut names: Words) -> Result<Line, &'static str> {
     Ok(Line::Keys(Keys { template, has_cas: name.ends_with(b"s"), names }))
 }
 
-fn storage(name: &[u8], args: &[Bytes]) -> Option<Command> {
+fn storage(name: &[u8], args: &[Bytes]) -> Result<Command, &'static str> {
     let verb = match name {
         b"add" => Verb::Add,
         b"replace" => Verb::Replace,
@@ -85,13 +85,13 @@ fn storage(name: &[u8], args: &[Bytes]) -> Option<Command> {
         b"prepend" => Verb::Prepend,
         _ => Verb::Set,
     };
-    let mut command = Command::new(verb, check_key(args[0].clone()).ok()?);
-    command.flags = parse_number(&args[1])?;
-    command.expiry = Some(parse_time(&args[2])?);
+    let mut command = Command::new(verb, check_key(args[0].clone())?);
+    command.flags = parse_number(&args[1]).ok_or(BAD_FORMAT)?;
+    command.expiry = Some(parse_time(&args[2]).ok_or(BAD_FORMAT)?);
     if name == b"cas" {
-        command.expected_cas = Some(parse_number(&args[4])?);
+        command.expected_cas = Some(parse_number(&args[4]).ok_or(BAD_FORMAT)?);
     }
-    Some(command)
+    Ok(command)
 }
 
 /// Old clients send a delay, which must be 0.
