@@ -3,6 +3,8 @@
 #[cfg(feature = "slow")]
 mod acceptance;
 #[cfg(feature = "slow")]
+mod costs;
+#[cfg(feature = "slow")]
 mod differential;
 #[cfg(feature = "slow")]
 mod eviction;

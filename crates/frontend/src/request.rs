@@ -167,7 +167,8 @@ pub struct Reply {
     pub refusal: Option<RefusalKind>,
     /// If a write failed because its anchor is stale: the version for a new one.
     pub anchor_version: Option<u64>,
-    /// The number of partitions, used to detect the end of a scan.
+    /// A scan ends before the partition with this number. That is the number of partitions, unless
+    /// the scan's prefix has a complete tag.
     pub partitions: u32,
     /// The placement that a scan's partition refers to.
     pub placement: Placement,

@@ -80,6 +80,11 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
             let placement = view.catalog.placement(keyspace);
             if let Some(first) = placement.first_partition() {
                 page.partition = first;
+            } else if let Some(layout) = view.layout.as_ref().filter(|_| !request.of_pages)
+                && let Some(only) =
+                    placement.partition_of_range(layout.partitions(), &page.prefix, &[], None)
+            {
+                page.partition = only;
             }
             scan_in(placement, page)
         }

@@ -17,7 +17,7 @@ use kvorum_node::{
     RequestPhase, ShardInput, TraceStep,
 };
 use kvorum_record::ShardIndex;
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 use slab::Slab;
 use tokio::sync::oneshot;
 
@@ -107,6 +107,8 @@ struct Pending {
     counted: Option<Started>,
     sampled: Option<Box<Sampled>>,
     placement: Placement,
+    /// For a scan of one tag, the only partition that has its keys.
+    only_partition: Option<PartitionId>,
 }
 
 impl Pending {
@@ -120,6 +122,7 @@ impl Pending {
             counted,
             sampled: None,
             placement: Placement::Key,
+            only_partition: None,
         }
     }
 }
@@ -256,6 +259,7 @@ impl Sessions {
         }
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= usize::from(pending.kind != RequestKind::Internal);
+        let partitions = pending.only_partition.map_or(partitions, |only| u32::from(only.0) + 1);
         let Pending { id, kind, refusal, observer, counted, sampled, placement, .. } = pending;
         let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
         if anchor_version.is_some() {
@@ -425,6 +429,13 @@ impl ShardLoop {
             && let Some(pending) = self.sessions.pending(&ticket)
         {
             pending.placement = placement;
+            if placement == Placement::Tag
+                && !range.of_pages
+                && let Some(layout) = &view.layout
+            {
+                pending.only_partition =
+                    placement.partition_of_range(layout.partitions(), &range.prefix, &[], None);
+            }
         }
         let Ticket { from, reserved_at, arrived, .. } = ticket;
         self.count_queueing(now.elapsed.saturating_sub(arrived));

@@ -49,10 +49,12 @@ pub(super) async fn page(
     let prefix = query.bytes("prefix")?.unwrap_or_default();
     let placement = viewer.admin().placement(reader.keyspace());
     let mut first = Cursor { placement, ..Cursor::default() };
-    let partitions = layout_of(&viewer.admin().view())?.partitions().count();
-    let mut last_partition = u16::try_from(partitions - 1).unwrap_or(u16::MAX);
-    if let Placement::Range(partition) = placement {
-        // Its pages go by key, so one cursor passes through all of its journals.
+    let partitions = layout_of(&viewer.admin().view())?.partitions();
+    let mut last_partition = u16::try_from(partitions.count() - 1).unwrap_or(u16::MAX);
+    if matches!(placement, Placement::Range(_) | Placement::Tag)
+        && let Some(partition) = placement.partition_of_range(partitions, &prefix, &[], None)
+    {
+        // A tag is in one partition. Pages of ranges go by key, so one cursor passes through all.
         first.partition = partition.0;
         last_partition = partition.0;
     }
