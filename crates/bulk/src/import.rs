@@ -7,7 +7,9 @@ mod pipeline;
 pub(crate) mod rdb;
 pub(crate) mod redis;
 mod repeats;
+mod sorter;
 mod store;
+mod unordered;
 mod writes;
 
 use std::time::Duration;

@@ -10,8 +10,11 @@ use kvorum_redis::database::{Database, Rows, Settings};
 use kvorum_redis::paged::{Metadata, StringRoot};
 use kvorum_redis::{Budget, Context, Entry, Extent, Interruption, Kind};
 
+use super::unordered::{BuildError, Unordered};
 use super::writes::Write;
 use crate::PageFile;
+
+const DIFFERENT_TYPES: &str = "the parts of the value have different types";
 
 /// What a keyspace can hold.
 #[derive(Debug, Clone, Copy, Default)]
@@ -62,6 +65,8 @@ pub(super) struct Builder {
     entry: Option<Entry>,
     /// The parts so far, if the value is a string.
     string: Vec<u8>,
+    /// The parts so far, if the value is a hash, a set or a sorted set in parts.
+    unordered: Option<Box<Unordered>>,
     capacity: Capacity,
     pages: PageFile,
     /// The size of the key and the parts so far.
@@ -87,6 +92,7 @@ impl Builder {
             settings: Settings::new(0, context),
             entry: None,
             string: Vec::new(),
+            unordered: None,
             capacity,
             pages: PageFile::default(),
             next_part: 1,
@@ -113,7 +119,14 @@ impl Builder {
         self.size += value.bytes.len();
         // Other writes and stop requests may share this thread.
         tokio::task::yield_now().await;
-        value.part.is_none_or(|part| part.is_last)
+        let is_last = value.part.is_none_or(|part| part.is_last);
+        if let Some(unordered) = self.unordered.take_if(|_| is_last && self.failure.is_none()) {
+            match unordered.finish(&mut self.pages).await {
+                Ok(entry) => self.entry = entry,
+                Err(error) => self.failure = Some(error.to_string()),
+            }
+        }
+        is_last
     }
 
     pub(super) fn finish(mut self, last: &Value) -> Result<Write, String> {
@@ -126,7 +139,7 @@ impl Builder {
         if !self.string.is_empty()
             || self.entry.as_ref().is_some_and(|entry| entry.kind.tag() != last.tag)
         {
-            return Err("the parts of the value have different types".to_owned());
+            return Err(DIFFERENT_TYPES.to_owned());
         }
         let entry = self.entry.ok_or("the collection is empty")?;
         let value = Value::typed(entry.kind.tag(), entry.bytes, last.expiry);
@@ -150,7 +163,7 @@ impl Builder {
         Ok(entry)
     }
 
-    fn append(&mut self, value: &Value) -> Result<(), Box<dyn std::error::Error>> {
+    fn append(&mut self, value: &Value) -> Result<(), BuildError> {
         let kind = Kind::from_tag(value.tag).ok_or("the type is unknown")?;
         if kind == Kind::String {
             let limit = self.capacity.whole_bytes(kind, &self.key).saturating_sub(self.key.len());
@@ -163,6 +176,15 @@ impl Builder {
             }
             self.string.extend_from_slice(&value.bytes);
             return Ok(());
+        }
+        if value.part.is_some() && self.entry.is_none() && self.unordered.is_none() {
+            let max_element_bytes = self.capacity.pair_bytes.saturating_sub(self.key.len());
+            self.unordered = Unordered::new(kind, max_element_bytes).map(Box::new);
+        }
+        match &mut self.unordered {
+            Some(unordered) if unordered.kind() == kind => return unordered.add(&value.bytes),
+            Some(_) => return Err(DIFFERENT_TYPES.into()),
+            None => {}
         }
         let chunk = Collection::decode(kind, &value.bytes)?;
         let key = self.key.clone();
@@ -230,7 +252,7 @@ mod tests {
         let Write { record, pages, .. } = built(values, JOURNALLED).await.unwrap();
         let pages = pages.unwrap();
         let root = [&[0; 16][..], &pages.count().to_be_bytes(), &record.values[0].bytes].concat();
-        let root = Root::parse(ValueType::from_tag(0x82), &root.into()).unwrap();
+        let root = Root::parse(ValueType::from_tag(0x80 | values[0].tag), &root.into()).unwrap();
         let records = pages.into_records(record.key, &root, Expiry::Never).unwrap();
         records.flat_map(|record| record.unwrap().values).collect()
     }
@@ -244,5 +266,40 @@ mod tests {
         assert!(exported(&parts).await == parts);
         assert!(built(&parts[1..], JOURNALLED).await.err().unwrap().contains("with part 2"));
         assert!(built(&parts, Capacity::default()).await.err().unwrap().contains("convert db0"));
+    }
+
+    type FromNames = fn(Vec<(Bytes, u32)>) -> Collection;
+
+    #[tokio::test]
+    async fn parts_in_any_order_give_the_collection_that_commands_would() {
+        let collections: [FromNames; 3] = [
+            |all| Collection::Set(all.into_iter().map(|(name, _)| name).collect()),
+            |all| {
+                Collection::SortedSet(all.into_iter().map(|(name, at)| (name, at.into())).collect())
+            },
+            |all| {
+                let field = |(name, at): (Bytes, u32)| (name, at.to_string().into());
+                Collection::Hash(all.into_iter().map(field).collect())
+            },
+        ];
+        for collection in collections {
+            // Each name comes back in later parts.
+            let value = |numbers: std::ops::Range<u32>, names: u32| {
+                let named = numbers.map(|number| ((number % names).to_string().into(), number));
+                let collection = collection(named.collect());
+                Value::typed(collection.kind().tag(), collection.encode().unwrap(), Expiry::Never)
+            };
+            let parts = |names| {
+                [0, 1, 2].map(|index| {
+                    value(index * 900..(index + 1) * 900, names)
+                        .into_part(u64::from(index) + 1, index == 2)
+                })
+            };
+            assert!(exported(&parts(1000)).await == [value(0..2700, 1000)]);
+            let small = built(&parts(5), JOURNALLED).await.unwrap();
+            assert!(small.pages.is_none() && small.record.values == [value(0..2700, 5)]);
+            let mixed = [value(0..9, 9).into_part(1, false), list(0..1).into_part(2, true)];
+            assert_eq!(built(&mixed, JOURNALLED).await.err().unwrap(), DIFFERENT_TYPES);
+        }
     }
 }
