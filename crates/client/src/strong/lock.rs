@@ -178,7 +178,7 @@ impl Client {
         // The failures since the last response, and when the first of them ended.
         let mut outage: Option<(Failures, Instant)> = None;
         let mut attempt = 0_u64;
-        let mut waiter = Waiter::default();
+        let mut waiter = Waiter::new(prefix.clone());
         loop {
             attempt += 1;
             let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
