@@ -25,6 +25,9 @@ use crate::request::write_id::WriteId;
 use crate::response::Answer;
 use crate::routes::{self, Content, Endpoint, ROOT};
 
+/// The most headers of a request in HTTP/1.1.
+pub(crate) const MAX_HEADERS: usize = 100;
+
 pub(crate) struct Api {
     pub(crate) host: Arc<dyn Host>,
     browsers: BrowserGuard,
@@ -125,6 +128,11 @@ impl Api {
         body: &mut HttpBody,
         caller: &Caller,
     ) -> Result<Answer, ApiError> {
+        if head.version < Version::HTTP_2 && head.headers.len() > MAX_HEADERS {
+            let count = head.headers.len();
+            let why = format!("the request has {count} headers; at most {MAX_HEADERS} are allowed");
+            return Err(ApiError::new(&Code::TOO_MANY_HEADERS, why));
+        }
         self.browsers.check_origin(head)?;
         let target = routes::find(&head.method, head.uri.path())?;
         let route = target.route;

@@ -20,7 +20,7 @@ use kvorum_frontend::{Accepted, lock};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::time::{Sleep, sleep, timeout};
 
-use crate::api::{Api, Caller};
+use crate::api::{Api, Caller, MAX_HEADERS};
 
 /// The request line with all headers. It holds the cursor of a watch on thousands of partitions.
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -104,6 +104,8 @@ async fn answer_requests(api: &Api, stream: &mut Stream<'_>) {
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
+        // Hyper's own refusal has no body. Up to this many, the API's names the limit.
+        .max_headers(4 * MAX_HEADERS)
         // A client that has finished sending still gets its response (RFC 9112, section 9.6).
         .half_close(true)
         // A copy of a response would outlive the guard that counts its memory.

@@ -45,6 +45,8 @@ impl Code {
         Code::new(415, "content_encoded", "the body has a Content-Encoding");
     pub(crate) const RATE_LIMITED: Code =
         Code::new(429, "rate_limited", "the user has used up a rate limit");
+    pub(crate) const TOO_MANY_HEADERS: Code =
+        Code::new(431, "too_many_headers", "the request has more than 100 headers");
     pub(crate) const DATA_LOSS: Code = Code::new(500, "data_loss", "a replica found corrupt data");
     pub(crate) const TRANSFER_ENCODED: Code =
         Code::new(501, "transfer_encoded", "the body has a Transfer-Encoding other than chunked");

@@ -156,7 +156,7 @@ fn errors(route: &Route) -> Value {
     }
     let mut responses = json!({
         "414": {"description": "The URL is too long."},
-        "431": {"description": "The headers are too large."},
+        "431": {"description": "The headers are too large, or too many."},
     });
     for (status, meanings) in meanings {
         responses[status.to_string()] =

@@ -77,6 +77,10 @@ fn a_refused_transaction_writes_nothing() {
         assert!(message.contains(reason), "{reason}: {message}");
         assert_eq!(run(&cluster, &format!("-k {keyspace} count")), "0\n", "{reason}");
     }
+    let file = cluster.path("too-long.json");
+    std::fs::write(&file, vec![b' '; (16 << 20) + 1]).unwrap();
+    let output = cluster.kvctl("n2", &["txn", file.to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
 }
 
 #[test]

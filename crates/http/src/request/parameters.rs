@@ -113,7 +113,11 @@ impl Parameters {
     }
 
     pub(crate) fn timeout(&self) -> Result<Duration, ApiError> {
-        Ok(self.parse_with(&TIMEOUT, parse_duration)?.unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIMEOUT))
+        let timeout = self.parse_with(&TIMEOUT, parse_duration)?.unwrap_or(DEFAULT_TIMEOUT);
+        if timeout > MAX_TIMEOUT {
+            return Err(invalid(&TIMEOUT, "it can be 5m at most"));
+        }
+        Ok(timeout)
     }
 
     /// `None` stands for the keyspace's default, and 0 for no expiry.

@@ -25,8 +25,11 @@ const fn parameter(name: &'static str, syntax: Syntax, meaning: &'static str) ->
     Parameter { name, syntax, meaning }
 }
 
-pub(crate) const TIMEOUT: Parameter =
-    parameter("timeout", Syntax::Duration, "The time limit, 5s by default. No write starts later.");
+pub(crate) const TIMEOUT: Parameter = parameter(
+    "timeout",
+    Syntax::Duration,
+    "The time limit: 5s by default, 5m at most. No write starts later.",
+);
 pub(crate) const READ_LEVEL: Parameter =
     parameter("r", Syntax::Level, "The replicas that must respond to a read.");
 pub(crate) const WRITE_LEVEL: Parameter =

@@ -111,6 +111,7 @@ fn input_beyond_a_limit_is_refused_before_its_end() {
 
     create_keyspace(&cluster, "large --max-pair 1MiB");
     let mut http = Connection::to(cluster.node("n1"));
+    http.get("kv/large/k?timeout=1h").expect(400);
     http.get(&format!("kv/large/{}", &filler[..1024])).expect(404);
     http.get(&format!("kv/large/{}", &filler[..1025])).expect(400);
     http.get(&format!("scan/large?prefix={}", &filler[..5000])).expect(400);

@@ -18,8 +18,11 @@ pub(super) fn read(path: &Path) -> Result<Transaction, Failure> {
     let file = (path != Path::new("-")).then_some(path);
     let source = file.map_or("standard input".into(), Path::to_string_lossy);
     let what = format!("cannot read a transaction from {source}");
-    let text = read_text(file).map_err(|why| {
-        Failure::other(format!("{what}: {why}; name a file, or pipe the JSON in"))
+    let text = read_text(file).map_err(|why| match why {
+        kvorum_textfile::Error::TooLong { .. } => {
+            Failure::new(Exit::Refused, format!("{what}: {why}; split the transaction"))
+        }
+        _ => Failure::other(format!("{what}: {why}; name a file, or pipe the JSON in")),
     })?;
     parse(&text)
         .map_err(|why| Failure::new(Exit::Usage, format!("{what}: {why}; see kvctl txn --help")))
