@@ -4,7 +4,11 @@ mod chaos;
 mod check;
 mod conditions;
 mod files;
+#[cfg(feature = "slow")]
+mod generators;
 mod others;
+#[cfg(feature = "slow")]
+mod ports;
 mod reports;
 #[cfg(feature = "slow")]
 mod stalls;
@@ -27,12 +31,14 @@ const RECORDS: [&str; 4] = ["--records", "100", "--value-size", "100"];
 /// For runs that only read and update the records, and tolerate other runs.
 static LOADED: SharedCluster = SharedCluster::new(loaded);
 
-/// A `kvbench` command against a comma-separated list of nodes, such as `n1,n2`.
+/// A `kvbench` command against a comma-separated list of nodes, such as `n1,n2`. It has a fixed
+/// seed, so that a short run has the same kinds of operation every time.
 fn kvbench(cluster: &Cluster, nodes: &str, command: &str, flags: &str) -> Command {
     let endpoints: Vec<&str> =
         nodes.split(',').map(|node| cluster.node(node).client.as_str()).collect();
     let mut kvbench = binary("kvbench");
     kvbench.args([command, "-e", &endpoints.join(",")]).args(flags.split_whitespace());
+    kvbench.arg("--seed=1");
     if !flags.contains("--records") {
         kvbench.args(RECORDS);
     }

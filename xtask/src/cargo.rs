@@ -13,6 +13,10 @@ pub(crate) use crate::process::{output, text};
 /// The feature that exposes a crate's internals to its fuzz targets. It is not a stable interface.
 pub(crate) const INTERNAL_FEATURES: [&str; 2] = ["fuzzing", "mutants"];
 
+/// The feature that CI leaves out. The `scylla` driver adds 36 crates, and changes the features of
+/// `syn`, so that nearly all others would be compiled twice. `cargo xtask features` checks it.
+const COSTLY_FEATURE: &str = "cassandra";
+
 /// The parts of `cargo metadata` that the checks use.
 #[derive(Default, Deserialize)]
 pub(crate) struct Metadata {
@@ -86,14 +90,15 @@ impl Metadata {
         Ok(Self { packages: found.into_values().collect(), target_directory })
     }
 
-    /// An argument for Cargo that enables every feature that users may rely on.
+    /// An argument for Cargo that enables every feature that users may rely on, except for the
+    /// costly one.
     pub(crate) fn public_features(&self) -> String {
-        let features = self.published().flat_map(|package| {
-            let public =
-                package.features.keys().filter(|name| !INTERNAL_FEATURES.contains(&name.as_str()));
-            public.map(|feature| format!("{}/{feature}", package.name))
-        });
-        format!("--features={}", features.collect::<Vec<_>>().join(","))
+        features_argument(self.published(), &INTERNAL_FEATURES)
+    }
+
+    /// Like `--all-features`, except for the costly one.
+    pub(crate) fn tested_features(&self) -> String {
+        features_argument(self.packages.iter(), &[])
     }
 
     /// The profile `dev` of the workspace in `root`, without optimisation of its own crates. A
@@ -110,6 +115,18 @@ impl Metadata {
         }
         Ok(profile)
     }
+}
+
+fn features_argument<'a>(packages: impl Iterator<Item = &'a Package>, omitted: &[&str]) -> String {
+    let mut features = Vec::new();
+    for package in packages {
+        for feature in package.features.keys() {
+            if feature != COSTLY_FEATURE && !omitted.contains(&feature.as_str()) {
+                features.push(format!("{}/{feature}", package.name));
+            }
+        }
+    }
+    format!("--features={}", features.join(","))
 }
 
 impl Package {
@@ -261,10 +278,12 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_feature_for_fuzzing_is_not_public() {
-        let features = ["edn", "fuzzing", "serde"].map(|name| (name.into(), Vec::new())).into();
+    fn the_feature_for_fuzzing_is_not_public_and_the_costly_one_is_not_built() {
+        let features =
+            ["cassandra", "edn", "fuzzing", "serde"].map(|name| (name.into(), Vec::new())).into();
         let packages = vec![Package { features, ..package("a", "1.0.0", &[]) }];
         let metadata = Metadata { packages, ..Metadata::default() };
         assert_eq!(metadata.public_features(), "--features=a/edn,a/serde");
+        assert_eq!(metadata.tested_features(), "--features=a/edn,a/fuzzing,a/serde");
     }
 }

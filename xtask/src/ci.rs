@@ -9,8 +9,6 @@ use tempfile::NamedTempFile;
 use crate::process::OwnedChild;
 use crate::{cargo, columns, crates, examples, layers, links, purity, release, step};
 
-/// The one selection that clippy and all tests use. Another would compile the libraries again.
-const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
 /// The crates whose test binary `it` has `test = false`, because it needs optimisation.
 const SIMULATED: [&str; 2] = ["kvorum-sim", "kvorum-gossip"];
 /// The ignored tests that CI leaves out: acceptance checks and benchmarks.
@@ -31,7 +29,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("clippy", || {
         // `--all-targets` omits those with `test = false`.
         ["--all-targets", "--test=it"].into_iter().try_for_each(|targets| {
-            cargo::run(everything(root, "clippy").args([targets, "--", "-D", "warnings"]))
+            cargo::run(everything(root, "clippy")?.args([targets, "--", "-D", "warnings"]))
         })
     })?;
     step("docs", || lint_docs(root))?;
@@ -116,11 +114,11 @@ pub(crate) fn ignored_tests(root: &Path, excluded: &[&str]) -> Result<Command> {
 }
 
 /// Like [`ignored_tests`], for all process tests. The caller sets `TESTS_PROGRAMS`.
-pub(crate) fn process_tests(root: &Path) -> Command {
-    let mut command = everything(root, "test");
+pub(crate) fn process_tests(root: &Path) -> Result<Command> {
+    let mut command = everything(root, "test")?;
     command.args(["--test=processes", "--", "--include-ignored"]);
     skip_missing_suite(&mut command);
-    command
+    Ok(command)
 }
 
 /// Like [`ignored_tests`], for all tests in the binary `it` of the [`SIMULATED`] and the `added`
@@ -142,7 +140,7 @@ pub(crate) fn one_thread_per_cpu() -> String {
 /// with the default features.
 fn tests(root: &Path) -> Result<Command> {
     const VARIABLE: &str = "TESTS_PROGRAMS";
-    let mut command = everything(root, "test");
+    let mut command = everything(root, "test")?;
     if std::env::var_os(VARIABLE).is_none() {
         command.env(VARIABLE, programs(root)?);
     }
@@ -152,13 +150,14 @@ fn tests(root: &Path) -> Result<Command> {
 /// Builds the programs from the same libraries as the tests, and returns their directory.
 fn programs(root: &Path) -> Result<PathBuf> {
     let programs = crate::process::NAMES.map(|name| format!("--bin={name}"));
-    cargo::run(everything(root, "build").arg("--tests").args(programs))?;
+    cargo::run(everything(root, "build")?.arg("--tests").args(programs))?;
     Ok(cargo::metadata(root)?.target_directory.join("debug"))
 }
 
-/// A Cargo command with the selection that reuses what CI has compiled.
-pub(crate) fn everything(root: &Path, task: &str) -> Command {
+/// A Cargo command with the one selection that clippy and all tests use. Another would compile the
+/// libraries again.
+pub(crate) fn everything(root: &Path, task: &str) -> Result<Command> {
     let mut command = cargo::command(root);
-    command.arg(task).args(EVERYTHING);
-    command
+    command.args([task, "--workspace", "--locked"]).arg(cargo::metadata(root)?.tested_features());
+    Ok(command)
 }

@@ -263,7 +263,14 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     (
         "kvorum-loadgen",
-        &["kvorum-cli", "kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
+        &[
+            "kvorum-cli",
+            "kvorum-client",
+            "kvorum-devcluster",
+            "kvorum-history",
+            "kvorum-textfile",
+            "kvorum-tls-client",
+        ],
     ),
     // Dump files, bulk operations on a cluster, backups, and the autoscaling policy.
     ("kvorum-dump", &["kvorum-rdb", "kvorum-redis", "kvorum-textfile"]),

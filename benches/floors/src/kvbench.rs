@@ -83,6 +83,8 @@ impl Kvbench {
         let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         let mut command = self.command("run", endpoints, value_size);
         command.args(["--distribution", "uniform", "--warm-up", "0s", "--ops", &ops.to_string()]);
+        // The counts of two builds are comparable only for the same keys.
+        command.args(["--seed", "1"]);
         output(command.arg("--report").arg(file.path()))?;
         let done = read(file.path())?.ops;
         ensure!(done == ops, "invalid measurement: kvbench ran {done} operations instead of {ops}");

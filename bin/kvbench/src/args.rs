@@ -18,6 +18,7 @@ use kvorum_cli::{CredentialArgs, cluster_id};
 use kvorum_loadgen::driver::Rate;
 
 pub(crate) use check::{CheckArgs, Model};
+use cluster::Kind;
 pub(crate) use cluster::{Cluster, LoadArgs, Target};
 pub(crate) use compare::CompareArgs;
 pub(crate) use merge::MergeArgs;
@@ -83,7 +84,7 @@ Keys are user000000000000, user000000000001 and so on. Values are random bytes w
 which `run` verifies. Once the first record is stored, a write that fails is retried with backoff
 for twelve times --timeout. With placement tag, 1000 records share a tag, as in
 {user000000001}234.")]
-    Load(LoadArgs),
+    Load(Box<LoadArgs>),
     /// Run a workload and measure throughput and latency
     #[command(after_help = "Examples:
   kvbench run        loads 10000 records of 100 bytes, then runs workload a for 10s
@@ -97,6 +98,8 @@ for twelve times --timeout. With placement tag, 1000 records share a tag, as in
   kvbench run -k bank --workload incr --records 1
   kvbench run -k log --workload newest --records 1000000 --load
   kvbench run -k shop --workload watch --watchers 100 --rate 1000
+  kvbench run --target http -k shop --tls-ca ca.crt --token-file shop.token
+  kvbench run --target redis -e n1:6379 --workload queue --consumers 32 --rate 1000
 
 The workloads cas (compare-and-set) and incr (increments) need a strong keyspace, or --target etcd.
 So do txn (a condition and two puts) and watch (a put, until every watcher has received it), whose
@@ -105,8 +108,12 @@ keyspace must also have placement single, range or tag.
 With those placements, e reads ordered ranges, and newest reads the last 20 records of a
 group in reverse. With placement key, e scans from a random partition, and newest is refused.
 
---assert and --find-rate take conditions on throughput, errors, outage (the longest time without a
-success), mean, p50, p95, p99, p99.9 and max, with < or >.
+The workload queue needs --target redis or redis-cluster. Each client pushes a job, which a blocking
+consumer takes and acknowledges. The latency is the time from the push to the acknowledgement.
+
+--assert and --find-rate take conditions on throughput, errors, misses, outage (the longest time
+without a success), mean, p50, p95, p99, p99.9 and max, with <, <=, > or >=. A kind of operation may
+come first, as in read.p99<1.5ms or update.errors<=0%.
 
 Closed loop (without --rate): each client sends its next operation when the previous one completes,
 so latencies are subject to coordinated omission. Open loop (--rate): operations start on a fixed
@@ -116,26 +123,29 @@ causes. At most --clients operations are in flight.
 By default all clients share one connection to each node, and each request is routed to a replica of
 its key. With --connections or --own-connections, connections are assigned to the endpoints
 round-robin, and each carries its clients' requests regardless of their keys. In that case, list
-every node with -e.")]
+every node with -e. With --target http and memcached, each client has its own connection by
+default.")]
     Run(Box<RunArgs>),
     /// Compare two runs, or two configurations with several runs each
     #[command(after_help = "Examples:
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 10s \\
               --repeat 5 --report before.json
   kvbench compare before.json after.json
+  kvbench compare before.json after.json --max-regression throughput=5%,p99=20%
 
 With several runs on each side, reports whether a difference is statistically significant and how
 large it is (Welch's t-test on the logarithms of each metric, 99% confidence). A metric is
-inconclusive if the runs show no difference but cannot rule out one of 10%.")]
+inconclusive if the runs show no difference but cannot rule out one of 10%.
+--max-regression compares the medians, whether or not their difference is significant.")]
     Compare(CompareArgs),
     /// Merge the results of several load generators that ran concurrently
     #[command(after_help = "Examples:
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 1m \\
-              --hdr-log a.hlog                         on each machine
+              --start-at 2030-01-31T12:00:00Z --hdr-log a.hlog       on each machine
   kvbench merge a.hlog b.hlog c.hlog --report all.json
 
 The logs contain full histograms, so the merged percentiles are exact. Intervals are aligned by the
-wall clocks of the machines.")]
+wall clocks of the machines. The throughput is that of the time in which all runs were active.")]
     Merge(MergeArgs),
     /// Plot one or two runs over time
     #[command(after_help = "Examples:
@@ -144,8 +154,9 @@ wall clocks of the machines.")]
   kvbench plot hour.json
   kvbench plot before.json after.json --html compared.html
 
-The HTML page is self-contained. It shows throughput, latency, errors and node outages. A run that
-is still in progress can be plotted too.")]
+The HTML page is self-contained. It shows throughput, latency, errors and node outages over time,
+latency by percentile, and for a ramp by offered rate. A run that is still in progress can be
+plotted too.")]
     Plot(PlotArgs),
     /// Test a cluster for lost writes and stale reads while you inject faults
     #[command(after_help = "Examples:
@@ -215,10 +226,17 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     if let (Command::Run(run), Some((_, flags))) = (&mut args.command, matches.subcommand()) {
         run.complete(flags.value_source("records") != Some(ValueSource::DefaultValue));
     }
+    let normalised = match &mut args.command {
+        Command::Load(load) => load.target.cluster.normalise_endpoints(load.target.kind),
+        Command::Run(run) => run.target.cluster.normalise_endpoints(run.target.kind),
+        Command::Verify(verify) => verify.cluster.normalise_endpoints(Kind::Kvorum),
+        _ => Ok(()),
+    };
+    normalised.map_err(|message| Args::command().error(ErrorKind::InvalidValue, message))?;
     let missing = |message| Err(Args::command().error(ErrorKind::MissingRequiredArgument, message));
     match &args.command {
-        Command::Load(load) if load.target.value_size.is_none() => {
-            missing("--value-size is required, such as 100 or 4KiB")
+        Command::Run(run) if run.consumers.is_some() && run.workload.uses_records() => {
+            missing("--consumers requires --workload queue")
         }
         Command::Run(run) if run.duration.is_none() && run.rate.is_some_and(Rate::is_ramp) => {
             missing("a --rate ramp requires --duration")

@@ -49,7 +49,7 @@ fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Erro
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::other(format!("cannot start: {error}")))?;
     let result = runtime.block_on(command);
-    // A thread may still be looking up the name of a Redis or etcd server.
+    // A thread may still be looking up the name of a server.
     runtime.shutdown_background();
     result
 }

@@ -7,6 +7,8 @@
 mod benchmark;
 mod caller;
 pub(crate) mod chaos;
+#[cfg(feature = "redis")]
+mod consumers;
 mod cpu;
 mod find_rate;
 mod lateness;
@@ -15,7 +17,6 @@ mod measurement;
 pub(crate) mod members;
 mod options;
 mod pacer;
-mod rate_search;
 mod results;
 mod run;
 mod run_state;

@@ -1,5 +1,5 @@
-//! A load generator for Kvorum, Redis and etcd: YCSB workloads in a closed or an open loop,
-//! reports, and consistency checks.
+//! A load generator for Kvorum, Redis, memcached, etcd and Cassandra: YCSB workloads in a closed or
+//! an open loop, reports, and consistency checks.
 //!
 //! Each module imports only those listed after it:
 //!

@@ -4,24 +4,30 @@
 //! YCSB", 2010, table 2), a single operation, or defined in a file. All randomness derives from a
 //! seed.
 
+mod compressibility;
 mod dataset;
 mod distribution;
 mod file;
+mod key_prefix;
 pub(crate) mod keys;
 pub(crate) mod random;
 pub(crate) mod records;
 mod value_size;
 pub(crate) mod values;
 pub(crate) mod versions;
+mod zipf;
 
 use std::str::FromStr;
 use std::time::Duration;
 
 use crate::Error;
+pub use compressibility::Compressibility;
 pub use dataset::Dataset;
 pub use distribution::Distribution;
+pub use key_prefix::KeyPrefix;
 use random::Random;
 pub use value_size::ValueSize;
+pub use zipf::Skew;
 
 /// The size limit of a workload file, in bytes.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
@@ -44,11 +50,13 @@ pub(crate) enum Operation {
     Transact,
     /// An update that completes once every watcher has received it.
     Watch,
+    /// The push of a job, which completes once a consumer has acknowledged the job.
+    Queue,
 }
 
 impl Operation {
     /// All operations, indexed by discriminant.
-    pub(crate) const ALL: [Operation; 10] = [
+    pub(crate) const ALL: [Operation; 11] = [
         Operation::Read,
         Operation::Update,
         Operation::Insert,
@@ -59,6 +67,7 @@ impl Operation {
         Operation::Increment,
         Operation::Transact,
         Operation::Watch,
+        Operation::Queue,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -73,12 +82,18 @@ impl Operation {
             Operation::Increment => "incr",
             Operation::Transact => "txn",
             Operation::Watch => "watch",
+            Operation::Queue => "job",
         }
+    }
+
+    /// Whether the operation can find that its record is missing.
+    pub(crate) fn can_miss(self) -> bool {
+        matches!(self, Operation::Read | Operation::Scan | Operation::Modify | Operation::Transact)
     }
 }
 
 /// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`, `newest`,
-/// `txn`, `watch`) or the path of a TOML file.
+/// `txn`, `watch`, `queue`) or the path of a TOML file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Workload {
     pub(crate) name: String,
@@ -86,6 +101,8 @@ pub struct Workload {
     mix: [u8; Operation::ALL.len()],
     /// The key distribution, unless the command line overrides it.
     pub(crate) distribution: Distribution,
+    /// The constant of the distributions `zipfian` and `latest`.
+    pub(crate) skew: Skew,
     /// The maximum number of records per scan.
     pub(crate) longest_scan: u64,
     /// If set, each scan instead reads this many records backwards from the end of a group.
@@ -98,7 +115,9 @@ pub struct Workload {
 
 impl Workload {
     fn named(name: &str) -> Option<Workload> {
-        use Operation::{Cas, Increment, Insert, Modify, Read, Scan, Transact, Update, Watch};
+        use Operation::{
+            Cas, Increment, Insert, Modify, Queue, Read, Scan, Transact, Update, Watch,
+        };
         let shares: &[(Operation, u8)] = match name {
             "a" => &[(Read, 50), (Update, 50)],
             "b" => &[(Read, 95), (Update, 5)],
@@ -112,19 +131,21 @@ impl Workload {
             "newest" => &[(Scan, 100)],
             "txn" => &[(Transact, 100)],
             "watch" => &[(Watch, 100)],
+            "queue" => &[(Queue, 100)],
             _ => return None,
         };
         let mut mix = [0; Operation::ALL.len()];
         shares.iter().for_each(|(operation, percent)| mix[*operation as usize] = *percent);
         let distribution = match name {
             "d" => Distribution::Latest,
-            "cas" | "incr" | "txn" | "watch" => Distribution::Uniform,
+            "cas" | "incr" | "txn" | "watch" | "queue" => Distribution::Uniform,
             _ => Distribution::Zipfian,
         };
         Some(Workload {
             name: name.to_owned(),
             mix,
             distribution,
+            skew: Skew::default(),
             longest_scan: 100,
             newest: (name == "newest").then_some(20),
             value_size: None,
@@ -141,6 +162,17 @@ impl Workload {
     #[must_use]
     pub fn with_distribution(self, distribution: Distribution) -> Workload {
         Workload { distribution, ..self }
+    }
+
+    /// The same mix with another Zipfian constant.
+    #[must_use]
+    pub fn with_skew(self, skew: Skew) -> Workload {
+        Workload { skew, ..self }
+    }
+
+    /// Whether the workload accesses the records of a dataset. A queue does not.
+    pub fn uses_records(&self) -> bool {
+        !self.has(Operation::Queue)
     }
 
     /// Whether the workload changes any key.
@@ -189,7 +221,7 @@ impl Workload {
             return Ok(named);
         }
         if !text.contains(['.', '/']) {
-            let names = "a b c d e f put get cas incr newest txn watch";
+            let names = "a b c d e f put get cas incr newest txn watch queue";
             return Err(format!("expected one of {names}, or a file such as mine.toml"));
         }
         let content = kvorum_textfile::read_to_string(text.as_ref(), MAX_FILE_BYTES)
@@ -220,6 +252,7 @@ mod tests {
             ("newest", Operation::Scan, 100),
             ("txn", Operation::Transact, 100),
             ("watch", Operation::Watch, 100),
+            ("queue", Operation::Queue, 100),
         ] {
             let workload: Workload = name.parse().unwrap();
             let drawn = (0..10_000).filter(|_| workload.draw(&mut random) == operation).count();

@@ -413,7 +413,9 @@ impl Connection {
     /// A connection whose login fails loses the rights that it had.
     fn log_in_as(&mut self, user: &str, token: &str) -> Result<(), Failure> {
         self.login = Login::Failed;
-        let result = self.log_in(Bearer::Text(token), Some(user.as_bytes()));
+        // As on the Redis port, the name `default` stands for the token's user.
+        let name = (user != "default").then_some(user.as_bytes());
+        let result = self.log_in(Bearer::Text(token), name);
         let counters = &self.port.counters[self.shard];
         counters.logins.fetch_add(1, Ordering::Relaxed);
         if result.is_err() {

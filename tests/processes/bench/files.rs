@@ -45,6 +45,19 @@ fn compare_claims_no_more_than_the_runs_show() {
     }
 }
 
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn compare_fails_after_a_loss_only_if_it_has_a_limit() {
+    let reports = [("a", repeated(&[1000, 1010], 0)), ("b", repeated(&[80, 125], 0))];
+    let directory = files(&reports.map(|(name, report)| (name, report.to_string())));
+    assert_success(&kvbench(&directory, "compare a b"), "without a limit");
+    assert_success(&kvbench(&directory, "compare b a --max-regression 10%"), "a gain");
+    let output = kvbench(&directory, "compare a b --max-regression 10%");
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr_of(&output).contains("throughput went from 1,010 ops/s to 125 ops/s"));
+}
+
 #[test]
 fn compare_names_options_that_differ() {
     let [first, second] = [(10, json!("own")), (8000, json!(4))].map(|(size, connections)| {

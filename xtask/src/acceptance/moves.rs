@@ -41,12 +41,12 @@ const DIFFERENT: [&str; 20] = [
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let programs = context.optimised_programs()?;
-    let tests = || {
-        let mut command = ci::process_tests(context.root);
+    let tests = || -> Result<_> {
+        let mut command = ci::process_tests(context.root)?;
         command.env("TESTS_PROGRAMS", programs.directory()).env("TESTS_RANDOM_MOVES", "1");
-        command
+        Ok(command)
     };
     let skips = TOO_SLOW.iter().chain(&DIFFERENT).map(|name| format!("--skip={name}"));
-    cargo::run(tests().args(TESTS).args(skips))?;
-    cargo::run(tests().arg(DIFFERENTIAL_TEST))
+    cargo::run(tests()?.args(TESTS).args(skips))?;
+    cargo::run(tests()?.arg(DIFFERENTIAL_TEST))
 }

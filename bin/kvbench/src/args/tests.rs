@@ -56,6 +56,21 @@ fn run_has_defaults_and_loads_unless_records_is_given() {
 }
 
 #[test]
+fn a_load_has_a_default_size_and_an_endpoint_the_port_of_its_target() {
+    for (flags, endpoint) in [
+        ("-e db1.example", "db1.example:7400"),
+        ("-e http://db1:7410/ --target http", "db1:7410"),
+        ("-e :secret@db1 --target redis", ":secret@db1:6379"),
+        ("-e db1 --target cassandra", "db1:9042"),
+    ] {
+        let args = parse(&format!("kvbench load --records 10 {flags}")).unwrap();
+        let Command::Load(load) = args.command else { panic!("expected the load command") };
+        assert_eq!(load.target.cluster.endpoints, [endpoint]);
+        assert_eq!(load.target.to_dataset().value_size, "100".parse().unwrap());
+    }
+}
+
+#[test]
 fn a_history_may_come_from_standard_input() {
     let Command::Check(check) = parse("kvbench check - --model set -o json").unwrap().command
     else {
@@ -73,7 +88,7 @@ fn invalid_command_lines_are_rejected() {
     assert!(parse(&format!("{run} --ops 5")).is_ok());
     for line in [
         "kvbench".to_owned(),
-        "kvbench load --records 10".to_owned(),
+        "kvbench load".to_owned(),
         "kvbench check".to_owned(),
         "kvbench check h.jsonl".to_owned(),
         "kvbench check h.jsonl --model queue".to_owned(),
@@ -84,6 +99,10 @@ fn invalid_command_lines_are_rejected() {
         format!("{run} --retry --no-retries"),
         format!("{run} --ops 5 --duration 5s"),
         format!("{run} --ops 0"),
+        format!("{run} --consumers 2"),
+        format!("{run} --max-regression 10%"),
+        format!("{run} --start-at noon"),
+        format!("{run} -e https://db1"),
         format!("{run} --duration 0s"),
         format!("{run} --duration 5"),
         format!("{run} --ops 5 --rate 0"),

@@ -13,7 +13,11 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<(), Error> {
         .map(|path| path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy().into_owned());
     let comparison = Comparison::new(names, &first, &second);
     match args.output {
-        Output::Text => print(comparison),
-        Output::Json => print(comparison.to_json()),
+        Output::Text => print(comparison)?,
+        Output::Json => print(comparison.to_json())?,
     }
+    if let Some(limit) = &args.max_regression {
+        limit.check(&first, &second)?;
+    }
+    Ok(())
 }

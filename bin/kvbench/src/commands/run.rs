@@ -47,12 +47,16 @@ pub(crate) async fn run(args: &RunArgs, credentials: Credentials) -> Result<(), 
     let plotted = args.html.as_deref().map_or(Ok(()), |page| {
         Ok(report::plot(page, &[(format!("workload {}", run.workload()), run.report())])?)
     });
-    let compared = baseline.map_or(Ok(()), |baseline| {
+    let compared = baseline.as_ref().map_or(Ok(()), |baseline| {
         let names = ["before".into(), "now".into()];
-        print(format_args!("\n{}", Comparison::new(names, &baseline, &run.report())))
+        print(format_args!("\n{}", Comparison::new(names, baseline, &run.report())))
     });
     written.and(plotted).and(compared)?;
-    Ok(run.check(&args.assert)?)
+    run.check(&args.assert)?;
+    if let (Some(limit), Some(baseline)) = (&args.max_regression, &baseline) {
+        limit.check(baseline, &run.report())?;
+    }
+    Ok(())
 }
 
 fn finish(run: &mut Run) -> Result<(), Error> {
@@ -64,11 +68,15 @@ fn options(args: &RunArgs, credentials: Credentials) -> RunOptions {
     if let Some(distribution) = args.distribution {
         workload = workload.with_distribution(distribution.into());
     }
+    if let Some(skew) = args.skew {
+        workload = workload.with_skew(skew);
+    }
     let mut options =
         RunOptions::new(args.target.to_target(credentials), args.target.to_dataset(), workload);
     options.target.read_level = args.read;
     options.clients = args.clients;
     options.watchers = args.watchers;
+    options.consumers = args.consumers.unwrap_or(options.consumers);
     options.connections = match args.connections {
         _ if args.own_connections => Connections::PerClient,
         Some(number) => Connections::Shared(number.get()),
@@ -77,6 +85,7 @@ fn options(args: &RunArgs, credentials: Credentials) -> RunOptions {
     options.duration = args.duration;
     options.ops = args.ops;
     options.warm_up = args.warm_up;
+    options.start_at = args.start_at;
     options.rate = args.rate;
     options.retries = !args.no_retries;
     options.chaos = args.chaos.clone();

@@ -2,10 +2,11 @@
 //! times a run, and `workers.rs` is the loop of one client.
 
 mod notes;
+mod support;
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 use std::{fmt, io};
 
 use kvorum_client::{
@@ -13,32 +14,37 @@ use kvorum_client::{
     UpdateOptions,
 };
 use tokio::task::JoinSet;
+use tokio::time::sleep_until;
 
 use super::caller::Caller;
 use super::chaos::Chaos;
+#[cfg(feature = "redis")]
+use super::consumers::Consumers;
 use super::measurement::Measurement;
 use super::pacer::Pacer;
 use super::run_state::RunState;
 use super::schedule::Schedule;
 use super::signals::Signals;
-use super::watchers::{self, Watchers};
+use super::watchers;
 use super::workers::{Job, work};
 use super::{Rate, Run, RunOptions};
 use crate::report::file::ReportFile;
 use crate::report::hdr_log::HdrLog;
-use crate::report::history_file::{Events, HistoryFile};
+use crate::report::history_file::HistoryFile;
 use crate::report::schema::{Repeat, State};
 use crate::report::writer::ReportWriter;
-use crate::target::Backend;
 use crate::target::connections::{keyspace_mode, open_stores, require_journals};
 use crate::target::store::{RequestOptions, Store};
 use crate::workload::Operation;
 use crate::workload::keys::Keys;
-use crate::workload::random::Random;
+use crate::workload::random::{Random, seed_of_run};
 use crate::workload::records::Records;
 use crate::workload::values::Values;
 use crate::workload::versions::Versions;
 use crate::{Error, Observer};
+
+/// A generator that misses `start_at` by more than this warns.
+const NOTABLE_DELAY: Duration = Duration::from_millis(100);
 
 /// A benchmark that is ready to run: once, repeatedly, or as a search for the highest rate.
 pub struct Benchmark {
@@ -52,6 +58,8 @@ pub struct Benchmark {
     partitions: u32,
     placement: Placement,
     chaos: Option<Chaos>,
+    /// The number of runs that have started. Each has a seed of its own.
+    runs: u64,
     /// `None` before the first run, so that a signal still terminates the process during setup.
     signals: Option<Signals>,
 }
@@ -61,8 +69,10 @@ impl Benchmark {
     ///
     /// # Errors
     /// An option is invalid, or a file cannot be created.
-    pub fn new(options: RunOptions, observer: Arc<dyn Observer>) -> Result<Benchmark, Error> {
+    pub fn new(mut options: RunOptions, observer: Arc<dyn Observer>) -> Result<Benchmark, Error> {
         options.validate()?;
+        support::check(&options, &*observer)?;
+        options.connections = options.connections.for_backend(options.target.backend);
         Ok(Benchmark {
             report: options.report.as_deref().map(ReportFile::open).transpose()?,
             history: options.history.as_deref().map(HistoryFile::create).transpose()?,
@@ -73,6 +83,7 @@ impl Benchmark {
             partitions: 0,
             placement: Placement::Key,
             chaos: None,
+            runs: 0,
             signals: None,
         })
     }
@@ -140,28 +151,24 @@ impl Benchmark {
         )
         .await?;
         self.placement = stores[0].placement(&options.target.keyspace).await;
-        match stores[0].kvorum() {
-            Some(client) => {
-                if options.workload.has(Operation::Scan) && self.placement == Placement::Key {
-                    check_unordered(options, &*self.observer)?;
-                    self.partitions = count_partitions(client).await?;
-                }
-                if options.workload.needs_journals() {
-                    let purpose = format!("workload {}", options.workload.name);
-                    require_journals(client, &options.target.keyspace, &purpose).await?;
-                }
-                if options.workload.is_atomic() || options.workload.needs_journals() {
-                    require_strong(client, options).await?;
-                }
-                if let Some(plan) = &options.chaos {
-                    let key = first_key(options, self.placement);
-                    self.chaos = Some(
-                        Chaos::prepare(plan, client, key, options.duration, &*self.observer)
-                            .await?,
-                    );
-                }
+        if let Some(client) = stores[0].kvorum() {
+            if options.workload.has(Operation::Scan) && self.placement == Placement::Key {
+                check_unordered(options, &*self.observer)?;
+                self.partitions = count_partitions(client).await?;
             }
-            None => check_supported(options, &*self.observer)?,
+            if options.workload.needs_journals() {
+                let purpose = format!("workload {}", options.workload.name);
+                require_journals(client, &options.target.keyspace, &purpose).await?;
+            }
+            if options.workload.is_atomic() || options.workload.needs_journals() {
+                require_strong(client, options).await?;
+            }
+            if let Some(plan) = &options.chaos {
+                let key = first_key(options, self.placement);
+                self.chaos = Some(
+                    Chaos::prepare(plan, client, key, options.duration, &*self.observer).await?,
+                );
+            }
         }
         self.hdr_log = options.hdr_log.as_deref().map(HdrLog::create).transpose()?;
         notes::warn(options, &*self.observer).await;
@@ -180,15 +187,30 @@ impl Benchmark {
         let setup_error =
             |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
         let options = RunOptions { rate, ..self.options.clone() };
-        let history = self.history.as_ref().map(|file| file.events.clone());
-        let mut watching = JoinSet::new();
-        let watchers = if options.workload.has(Operation::Watch) {
-            Some(watchers::start(&options, self.placement, &self.observer, &mut watching).await?)
-        } else {
-            None
-        };
-        let job = job(&options, self.partitions, self.placement, history, watchers);
-        let job = Arc::new(job.map_err(setup_error)?);
+        let seed = seed_of_run(options.dataset.seed, self.runs);
+        self.runs += 1;
+        // The watchers or the consumers.
+        let mut receivers = JoinSet::new();
+        let mut job = self.job(&options, seed);
+        if options.workload.has(Operation::Watch) {
+            let started = watchers::start(&options, self.placement, &self.observer, &mut receivers);
+            job.watchers = Some(started.await?);
+        }
+        #[cfg(feature = "redis")]
+        if options.workload.has(Operation::Queue) {
+            let started = Consumers::start(&options, seed, &self.observer, &mut receivers);
+            job.consumers = Some(started.await?);
+        }
+        let start_at = self.options.start_at.take();
+        let wait = start_at.and_then(|at| at.duration_since(SystemTime::now()).ok());
+        let start = Instant::now() + wait.unwrap_or_default();
+        if let Some(rate) = options.rate {
+            // A ramp spans the duration of the run.
+            let length = options.duration.unwrap_or_default();
+            let schedule = Schedule::ramp(start, rate, options.warm_up, length);
+            job.pacer = Some(Pacer::new(schedule).map_err(setup_error)?);
+        }
+        let job = Arc::new(job);
         let callers = (0..).zip(&self.stores).map(|(number, store)| Caller {
             job: Arc::clone(&job),
             store: store.clone(),
@@ -199,23 +221,74 @@ impl Benchmark {
         } else {
             callers.collect()
         };
+        if let Some(start_at) = start_at {
+            sleep_until(start.into()).await;
+            self.warn_if_late(start_at);
+        }
         let signals = match &mut self.signals {
             Some(signals) => signals,
             none => none.insert(Signals::new(options.handle_signals).map_err(setup_error)?),
         };
         let mut tasks = JoinSet::new();
         for caller in callers {
-            let random = Random::new(options.dataset.seed, caller.number as u64);
+            let random = Random::new(seed, caller.number as u64);
             tasks.spawn(work(caller, random));
         }
         self.observer.start(None);
         let file = file.map(|file| ReportWriter::start(file, Arc::clone(&self.observer)));
         let mut measurement =
-            Measurement::new(options, job, Arc::clone(&self.observer), file, repeats);
+            Measurement::new(options, Arc::clone(&job), Arc::clone(&self.observer), file, repeats);
         measurement.chaos.clone_from(&self.chaos);
         measurement.hdr_log = self.hdr_log.take();
         let report = measurement.measure(tasks, signals).await;
+        receivers.shutdown().await;
+        #[cfg(feature = "redis")]
+        if let Some(consumers) = &job.consumers {
+            consumers.clean_up(&*self.observer).await;
+        }
         Ok(Run { report, measurement, file: None, history: None })
+    }
+
+    /// The state of a closed loop without watchers or consumers.
+    fn job(&self, options: &RunOptions, seed: u64) -> Job {
+        let RunOptions { target, dataset, workload, .. } = options;
+        let (read, write) = (target.read_level, target.write_level);
+        let (consistency, ttl) = (target.consistency, workload.ttl);
+        let versioned = if workload.has(Operation::Cas) { dataset.records } else { 0 };
+        Job {
+            workload: workload.clone(),
+            placement: self.placement,
+            key_prefix: dataset.key_prefix,
+            records: Records::new(workload, dataset.records, seed),
+            values: Values::new(dataset.value_size, dataset.compressibility),
+            versions: Versions::new(versioned, options.clients.get()),
+            request_options: RequestOptions {
+                reading: GetOptions::new().level(read).consistency(consistency),
+                writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
+                deleting: DeleteOptions::new().level(write).consistency(consistency),
+                scanning: ScanOptions::new().level(read),
+                ranging: RangeOptions::new().level(read),
+                updating: UpdateOptions::new().ttl(ttl),
+                partitions: self.partitions,
+                ttl,
+            },
+            run_state: RunState::new(options.ops.map(NonZeroU64::get)),
+            pacer: None,
+            history: self.history.as_ref().map(|file| file.events.clone()),
+            watchers: None,
+            #[cfg(feature = "redis")]
+            consumers: None,
+        }
+    }
+
+    fn warn_if_late(&self, start_at: SystemTime) {
+        let delay = start_at.elapsed().unwrap_or_default();
+        if delay > NOTABLE_DELAY {
+            self.observer.warn(&format!(
+                "note: the run starts {:.1} s after --start-at; leave more time to prepare it",
+                delay.as_secs_f64()
+            ));
+        }
     }
 }
 
@@ -245,82 +318,10 @@ async fn read_initial_state(
     Ok(callers)
 }
 
-fn job(
-    options: &RunOptions,
-    partitions: u32,
-    placement: Placement,
-    history: Option<Events>,
-    watchers: Option<Arc<Watchers>>,
-) -> io::Result<Job> {
-    let consistency = options.target.consistency;
-    // A ramp spans the duration of the run.
-    let length = options.duration.unwrap_or_default();
-    let schedule =
-        options.rate.map(|rate| Schedule::ramp(Instant::now(), rate, options.warm_up, length));
-
-    let (write, ttl) = (options.target.write_level, options.workload.ttl);
-    let versioned = if options.workload.has(Operation::Cas) { options.dataset.records } else { 0 };
-    Ok(Job {
-        workload: options.workload.clone(),
-        placement,
-        records: Records::new(
-            options.workload.distribution,
-            options.dataset.records,
-            options.clients.get(),
-        ),
-        values: Values::new(options.dataset.value_size, options.dataset.seed),
-        versions: Versions::new(versioned, options.clients.get()),
-        request_options: RequestOptions {
-            reading: GetOptions::new().level(options.target.read_level).consistency(consistency),
-            writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
-            deleting: DeleteOptions::new().level(write).consistency(consistency),
-            scanning: ScanOptions::new().level(options.target.read_level),
-            ranging: RangeOptions::new().level(options.target.read_level),
-            updating: UpdateOptions::new().ttl(ttl),
-            partitions,
-            ttl,
-        },
-        run_state: RunState::new(options.ops.map(NonZeroU64::get)),
-        pacer: schedule.map(Pacer::new).transpose()?,
-        history,
-        watchers,
-    })
-}
-
 /// The key whose leader a chaos plan can name.
 fn first_key(options: &RunOptions, placement: Placement) -> Bytes {
-    let mut keys = Keys::new(placement);
+    let mut keys = Keys::new(placement, options.dataset.key_prefix);
     if options.workload.has(Operation::Increment) { keys.counter(0) } else { keys.key(0) }
-}
-
-/// Rejects options that a target other than Kvorum does not support.
-fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
-    let target = &options.target;
-    let has_consistency_options = target.read_level.or(target.write_level).is_some()
-        || target.consistency.is_some()
-        || target.retry_indeterminate;
-    let is_split = options.target.backend == Backend::Redis && target.endpoints.len() > 1;
-    if is_split && options.workload.has(Operation::Insert) {
-        observer.warn(
-            "note: each insert goes to one Redis server, so reads from the others will miss it",
-        );
-    }
-    let unsupported = match options.target.backend {
-        _ if options.chaos.is_some() => "--chaos",
-        _ if options.workload.newest.is_some() => "workload newest",
-        _ if has_consistency_options => "consistency levels, --strict, --sloppy or --retry",
-        Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
-        Backend::Redis if options.workload.has(Operation::Cas) => "compare-and-set",
-        Backend::Redis if options.workload.is_atomic() && options.workload.ttl.is_some() => {
-            "increments with a TTL"
-        }
-        Backend::Redis if options.workload.needs_journals() => "workloads txn and watch",
-        Backend::Etcd if options.workload.ttl.is_some() => "TTLs without leases",
-        _ => return Ok(()),
-    };
-    let message =
-        format!("--target {} does not support {unsupported}", options.target.backend.name());
-    Err(Error::Invalid(message))
 }
 
 /// Placement `key` has no ranges. Scans of partitions can replace them, except for `newest`.

@@ -29,6 +29,9 @@ pub(crate) enum Problem {
     Corrupt(Bytes),
     /// An acknowledged put did not reach every watcher in time.
     Undelivered,
+    /// No consumer acknowledged a job in time.
+    #[cfg(feature = "redis")]
+    Unacknowledged,
     /// The run ended before the operation completed.
     Abandoned,
 }
@@ -48,8 +51,8 @@ impl Caller {
             Operation::Update | Operation::Insert => self.write(keys.key(record), random).await,
             Operation::Modify => {
                 let key = keys.key(record);
-                self.read(key.clone()).await?;
-                self.write(key, random).await
+                let finding = self.read(key.clone()).await?;
+                self.write(key, random).await.map(|_| finding)
             }
             Operation::Delete => self.delete(keys.key(record)).await,
             Operation::Scan if self.job.placement != Placement::Key => {
@@ -77,6 +80,13 @@ impl Caller {
                 let value = self.job.values.draw(&key, random);
                 Box::pin(watchers.put(self, key, value, start)).await
             }
+            #[cfg(feature = "redis")]
+            Operation::Queue => {
+                let consumers = self.job.consumers.as_ref().expect("the workload has consumers");
+                Box::pin(consumers.push(self, start, random)).await
+            }
+            #[cfg(not(feature = "redis"))]
+            Operation::Queue => unreachable!("only the Redis targets accept this workload"),
             Operation::Increment => {
                 let added = self.store.increment(keys.counter(record), &self.job.request_options);
                 added.await.map(|()| Finding::Intact).map_err(Problem::Error)
@@ -172,7 +182,7 @@ impl Caller {
         records: u64,
         clients: usize,
     ) -> Result<(), Error> {
-        let mut keys = Keys::new(self.job.placement);
+        let mut keys = self.job.keys();
         for record in (self.number as u64..records).step_by(clients) {
             let key = keys.key(record);
             let options = &self.job.request_options;

@@ -1,13 +1,15 @@
 //! Runs a benchmark at one rate after another, to find the highest at which a condition holds.
 
+mod rate_search;
+
 use std::fmt;
 
-use super::rate_search::RateSearch;
 use super::{Benchmark, Rate, Run};
 use crate::Error;
 use crate::report::Condition;
-use crate::report::format::grouped;
+use crate::report::format::{grouped, percent};
 use crate::report::schema::State;
+use rate_search::{RateSearch, Verdict};
 
 /// One step of a rate search. `Display` gives one line with its rate and its result.
 #[derive(Debug)]
@@ -21,7 +23,8 @@ impl fmt::Display for Trial {
 
 impl Benchmark {
     /// Finds the highest rate, within 5%, at which the target keeps up and `condition` holds. The
-    /// search starts with a closed loop. Returns the run at that rate, and a line that states it.
+    /// search starts with a closed loop. A rate is too fast only if it fails twice in a row.
+    /// Returns the run at the highest rate, and a line that states it.
     ///
     /// # Errors
     /// Those of [`Benchmark::run`]; the search is interrupted or finds no rate; `on_trial` fails.
@@ -44,11 +47,13 @@ impl Benchmark {
             let report = run.report();
             let kept_up = run.report.open_loop.is_some_and(|open| open.kept_up);
             let holds = kept_up && condition.holds(&report);
-            let result =
-                if kept_up { condition.measured(&report) } else { "did not keep up".into() };
-            let mark = if holds { "holds" } else { "too fast" };
+            let result = if kept_up { condition.measured(&report) } else { shortfall(&run) };
+            let mark = match search.tried(rate, holds) {
+                Verdict::Holds => "holds",
+                Verdict::Repeat => "trying again",
+                Verdict::TooFast => "too fast",
+            };
             on_trial(Trial(format!("{:>11} ops/s: {result}, {mark}", grouped(rate))))?;
-            search.tried(rate, holds);
             if holds {
                 best = Some(run);
             }
@@ -59,6 +64,15 @@ impl Benchmark {
         best.history = self.history;
         let rate = grouped(search.best().unwrap_or_default());
         Ok((best, Trial(format!("highest rate with {condition}: {rate} ops/s"))))
+    }
+}
+
+/// Why a run missed its rate.
+fn shortfall(run: &Run) -> String {
+    if run.report.is_limited_by_errors() {
+        format!("{} failed", percent(run.report.error_share))
+    } else {
+        "did not keep up".into()
     }
 }
 

@@ -15,11 +15,11 @@ use crate::report::format::grouped;
 use crate::stats::per_second;
 use crate::target::connections::open_stores;
 use crate::target::store::{RequestOptions, Store};
-use crate::target::{Backend, Connections, Target};
-use crate::workload::Dataset;
+use crate::target::{Connections, Target};
 use crate::workload::keys::Keys;
 use crate::workload::random::Random;
 use crate::workload::values::Values;
+use crate::workload::{Dataset, KeyPrefix};
 use crate::{Error, Observer};
 
 const TICK: Duration = Duration::from_millis(250);
@@ -32,6 +32,7 @@ const PATIENCE_FACTOR: u32 = 12;
 struct Job {
     records: u64,
     placement: Placement,
+    key_prefix: KeyPrefix,
     /// The next unclaimed record.
     next: AtomicU64,
     done: AtomicU64,
@@ -61,8 +62,8 @@ impl fmt::Display for Loaded {
     }
 }
 
-/// Writes the dataset with `clients` concurrent writers. Redis servers share no data, so each gets
-/// its own copy. `on_loaded` is called after each copy.
+/// Writes the dataset with `clients` concurrent writers. Redis and memcached servers share no data,
+/// so each gets its own copy. `on_loaded` is called after each copy.
 ///
 /// # Errors
 /// An option is invalid, the target is unreachable, a write fails, or `on_loaded` fails.
@@ -75,7 +76,7 @@ pub async fn load<E: From<Error>>(
 ) -> Result<(), E> {
     target.validate()?;
     dataset.validate()?;
-    if target.backend != Backend::Redis {
+    if !target.backend.has_independent_servers() {
         return on_loaded(load_into(target, dataset, clients, observer).await?);
     }
     for endpoint in &target.endpoints {
@@ -96,9 +97,10 @@ async fn load_into(
     let job = Arc::new(Job {
         records: dataset.records,
         placement,
+        key_prefix: dataset.key_prefix,
         next: AtomicU64::new(0),
         done: AtomicU64::new(0),
-        values: Values::new(dataset.value_size, dataset.seed),
+        values: Values::new(dataset.value_size, dataset.compressibility),
         retry_timeout: target.timeout,
         request_options: RequestOptions {
             writing: PutOptions::new().level(target.write_level).consistency(target.consistency),
@@ -115,7 +117,7 @@ async fn load_into(
     observer.finish();
     outcome.map_err(|(key, source)| {
         let done = grouped(job.done.load(Ordering::Relaxed));
-        let nodes = target.endpoints.join(",");
+        let nodes = target.addresses().join(",");
         let context = format!("cannot load {key} into {nodes} ({done} records loaded)");
         Error::Load { context, source }
     })?;
@@ -127,7 +129,7 @@ type LoadFailure = (String, ClientError);
 
 /// Claims and writes records until none are left.
 async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), LoadFailure> {
-    let mut keys = Keys::new(job.placement);
+    let mut keys = Keys::new(job.placement, job.key_prefix);
     loop {
         let record = job.next.fetch_add(1, Ordering::Relaxed);
         if record >= job.records {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -44,8 +44,6 @@ pub(crate) struct Measurement {
     progress: Arc<dyn Observer>,
     /// Everything recorded up to the last tick.
     pub(crate) total: Recorder,
-    /// Number of error messages already shown.
-    shown: usize,
     last_tick: Instant,
     /// CPU time of the process when measurement started.
     cpu_before: Duration,
@@ -69,6 +67,7 @@ impl Measurement {
         let measured = Measured {
             state: State::Running,
             begin,
+            date: SystemTime::now(),
             time: Duration::ZERO,
             cpu: Duration::ZERO,
             stragglers: 0,
@@ -87,7 +86,6 @@ impl Measurement {
             hdr_log: None,
             progress,
             total: Recorder::new(),
-            shown: 0,
             last_tick: begin,
             cpu_before: Duration::ZERO,
             measured,
@@ -105,11 +103,15 @@ impl Measurement {
         signals: &mut Signals,
     ) -> Report {
         let mut background = self.watch();
-        self.progress.status("warming up");
-        let mut is_interrupted = tokio::select! {
-            () = sleep(self.options.warm_up) => false,
-            () = signals.next() => true,
-        };
+        let mut is_interrupted = false;
+        // Even a sleep of no time would let each client send an operation that is not counted.
+        if !self.options.warm_up.is_zero() {
+            self.progress.status("warming up");
+            is_interrupted = tokio::select! {
+                () = sleep(self.options.warm_up) => false,
+                () = signals.next() => true,
+            };
+        }
         self.begin();
         if let Some(chaos) = self.chaos.clone().filter(|_| !is_interrupted) {
             let (members, progress) = (Arc::clone(&self.members), self.progress.clone());
@@ -164,6 +166,7 @@ impl Measurement {
     fn begin(&mut self) {
         let begin = Instant::now();
         (self.measured.begin, self.last_tick, self.cpu_before) = (begin, begin, cpu::used());
+        self.measured.date = SystemTime::now();
         self.job.run_state.start_counting(begin);
         if let Some(pacer) = &self.job.pacer {
             // A backlog from the warm-up would delay the measured operations.
@@ -205,6 +208,10 @@ impl Measurement {
     fn end_interval(&mut self) {
         let now = Instant::now();
         let length = now - self.last_tick;
+        let offered = self.job.pacer.as_ref().map(|pacer| {
+            let due = pacer.schedule.due(now) - pacer.schedule.due(self.last_tick);
+            rounded(per_second(due, length), 1)
+        });
         self.last_tick = now;
         self.measured.time = now - self.measured.begin;
         self.measured.cpu = cpu::used().saturating_sub(self.cpu_before);
@@ -228,6 +235,7 @@ impl Measurement {
             self.intervals.push(Interval {
                 at: rounded(self.measured.time.as_secs_f64(), 3),
                 throughput: rounded(throughput, 1),
+                offered,
                 errors: all.failed(),
                 p50,
                 p99,
@@ -251,10 +259,10 @@ impl Measurement {
     fn absorb(&mut self) {
         let shown = self.job.run_state.recorded(|interval| {
             self.total.absorb(interval);
-            interval.shown[self.shown..].to_vec()
+            interval.shown[self.total.shown.len()..].to_vec()
         });
-        self.shown += shown.len();
         shown.iter().for_each(|message| self.progress.warn(message));
+        self.total.shown.extend(shown);
         self.measured.changes = self.members.changes();
     }
 

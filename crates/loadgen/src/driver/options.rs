@@ -2,14 +2,17 @@
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::{ChaosPlan, Rate};
 use crate::Error;
 use crate::target::{Connections, Target};
 use crate::workload::values::TRAILER;
 use crate::workload::versions::MAX_VERSIONED_RECORDS;
-use crate::workload::{Dataset, Operation, Workload};
+use crate::workload::{Dataset, Operation, Skew, Workload};
+
+/// A later `start_at` is taken for a mistake.
+const LONGEST_WAIT: Duration = Duration::from_hours(24);
 
 /// The parameters and output files of a benchmark.
 #[derive(Debug, Clone)]
@@ -25,6 +28,8 @@ pub struct RunOptions {
     pub clients: NonZeroUsize,
     /// Number of watchers in the workload `watch`, each with its own connection.
     pub watchers: NonZeroUsize,
+    /// Number of consumers in the workload `queue`, each with its own connection.
+    pub consumers: NonZeroUsize,
     /// How the clients share connections.
     pub connections: Connections,
     /// How long to measure. Exactly one of `duration` and `ops` must be set.
@@ -33,9 +38,11 @@ pub struct RunOptions {
     pub ops: Option<NonZeroU64>,
     /// How long to run before measuring.
     pub warm_up: Duration,
+    /// When the warm-up of the first run begins, so that several generators start together.
+    pub start_at: Option<SystemTime>,
     /// The rate of an open loop; `None` is a closed loop. A ramp needs `duration`.
     pub rate: Option<Rate>,
-    /// Whether Kvorum's client retries failed requests.
+    /// Whether the client of Kvorum or Cassandra retries failed requests.
     pub retries: bool,
     /// Faults to inject, timed from the end of the warm-up.
     pub chaos: Option<ChaosPlan>,
@@ -58,10 +65,12 @@ impl RunOptions {
             workload,
             clients: NonZeroUsize::new(64).expect("64 is not zero"),
             watchers: NonZeroUsize::MIN,
+            consumers: NonZeroUsize::new(16).expect("16 is not zero"),
             connections: Connections::PerNode,
             duration: Some(Duration::from_secs(10)),
             ops: None,
             warm_up: Duration::from_secs(1),
+            start_at: None,
             rate: None,
             retries: true,
             chaos: None,
@@ -83,6 +92,8 @@ impl RunOptions {
         }
         let has_length = self.duration.is_some_and(|duration| !duration.is_zero());
         let is_watched = self.workload.has(Operation::Watch);
+        let is_queued = self.workload.has(Operation::Queue);
+        let backend = self.target.backend;
         let message = if self.duration.is_some() == self.ops.is_some() {
             "specify either --duration or --ops"
         } else if !has_length && self.rate.is_some_and(Rate::is_ramp) {
@@ -101,6 +112,23 @@ impl RunOptions {
             "workload watch needs a --value-size of at least 16, to tell the puts apart"
         } else if !is_watched && self.watchers.get() > 1 {
             "--watchers requires --workload watch"
+        } else if is_queued && !backend.speaks_redis() {
+            "workload queue uses a Redis port; add --target redis, and name that port with -e"
+        } else if is_queued && self.history.is_some() {
+            "--record does not support workload queue"
+        } else if is_queued && self.dataset.value_size.shortest < TRAILER {
+            "workload queue needs a --value-size of at least 16, to tell the jobs apart"
+        } else if is_queued
+            && backend.has_independent_servers()
+            && self.consumers.get() < self.target.endpoints.len()
+        {
+            "each endpoint may have its own queue, so --consumers must be at least their number"
+        } else if self.workload.skew != Skew::default() && !self.workload.distribution.has_skew() {
+            "a skew requires the distribution zipfian or latest"
+        } else if self.start_at.is_some_and(|start| start > SystemTime::now() + LONGEST_WAIT) {
+            "the time of --start-at is more than a day away; a number counts seconds since 1970"
+        } else if self.start_at.is_some_and(|start| start < SystemTime::now()) {
+            "the time of --start-at has passed; choose a later one, and check this machine's clock"
         } else {
             return Ok(());
         };
@@ -141,6 +169,10 @@ mod tests {
             (validate(|it| it.ops = NonZeroU64::new(1)), "--ops"),
             (validate(|it| it.connections = Connections::Shared(0)), "--connections"),
             (validate(|options| options.watchers = options.clients), "--watchers"),
+            (validate(|options| options.workload = "queue".parse().unwrap()), "--target redis"),
+            (validate(|options| options.start_at = Some(SystemTime::UNIX_EPOCH)), "has passed"),
+            (validate(|options| options.target.speculate = Some(Duration::MAX)), "--speculate"),
+            (validate(|options| options.target.endpoints[0] = ":s@n1:1".into()), "no password"),
             (validate(ramp), "--rate"),
             (validate(recorded), "--record does not support"),
             (validate(huge), "with cas, --records"),

@@ -1,13 +1,14 @@
 //! Builds the report of a run from its options and measurements.
 
 use std::num::NonZeroU64;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use kvorum_client::Consistency;
 
 use super::members::Change;
 use super::{Rate, RunOptions};
-use crate::report::schema::{Config, Event, OpenLoop, Outage, Repeat, Report, State};
+use crate::report::schema::{Config, Counts, Event, OpenLoop, Outage, Repeat, Report, State};
+use crate::report::summary;
 use crate::stats::generator::Generator;
 use crate::stats::outage::Period;
 use crate::stats::recorder::Recorder;
@@ -19,12 +20,16 @@ impl Config {
     fn new(options: &RunOptions) -> Config {
         let target = &options.target;
         Config {
-            endpoints: target.endpoints.clone(),
+            endpoints: target.addresses(),
             keyspace: target.keyspace.clone(),
             distribution: options.workload.distribution,
+            skew: options.workload.distribution.has_skew().then_some(options.workload.skew.0),
+            key_prefix: options.dataset.key_prefix.as_str().to_owned(),
+            compressible_percent: options.dataset.compressibility.percent,
             value_sizes: options.dataset.value_size.to_string(),
             connections: options.connections,
             watchers: options.workload.has(Operation::Watch).then_some(options.watchers.get()),
+            consumers: options.workload.has(Operation::Queue).then_some(options.consumers.get()),
             read_level: options.target.read_level.map(|level| level.to_string()),
             write_level: target.write_level.map(|level| level.to_string()),
             rate: options.rate.map(Rate::mean),
@@ -36,8 +41,10 @@ impl Config {
             seed: options.dataset.seed,
             strict: target.consistency == Some(Consistency::Strict),
             sloppy: target.consistency == Some(Consistency::Sloppy),
-            retries: target.backend == Backend::Kvorum && options.retries,
+            retries: matches!(target.backend, Backend::Kvorum | Backend::Cassandra)
+                && options.retries,
             retry_indeterminate: target.retry_indeterminate,
+            speculate_s: target.speculate.map(|delay| delay.as_secs_f64()),
         }
     }
 }
@@ -47,6 +54,8 @@ impl Config {
 pub(crate) struct Measured {
     pub(crate) state: State,
     pub(crate) begin: Instant,
+    /// `begin` by the wall clock.
+    pub(crate) date: SystemTime,
     /// The length of the run.
     pub(crate) time: Duration,
     /// CPU time of this process during the run.
@@ -82,10 +91,12 @@ impl Report {
             node: change.node.clone(),
             state: change.state.clone(),
         };
-        Report {
+        let all = recorder.all();
+        let mut report = Report {
             target: options.target.backend.name(),
             version: kvorum_client::RELEASE,
             state: measured.state,
+            date: humantime::format_rfc3339_seconds(measured.date).to_string(),
             workload: options.workload.name.clone(),
             clients: options.clients.get(),
             value_size: options.dataset.value_size.longest,
@@ -93,6 +104,13 @@ impl Report {
             ops,
             errors,
             error_share: rounded(share(errors, ops + errors), 6),
+            error_messages: recorder.shown.clone(),
+            counts: recorder
+                .kinds()
+                .map(|(kind, latencies)| {
+                    (kind.name(), Counts { ops: latencies.count(), errors: latencies.failed() })
+                })
+                .collect(),
             error_us: percentiles(&recorder.failures),
             refusals: recorder.refusals.count(),
             refusal_us: percentiles(&recorder.refusals),
@@ -112,7 +130,8 @@ impl Report {
                 .map(|(kind, latencies)| (kind.name(), latencies.percentiles()))
                 .chain(percentiles(&recorder.deliveries).map(|times| ("delivery", times)))
                 .collect(),
-            overall_latency_us: recorder.all().percentiles(),
+            overall_latency_us: all.percentiles(),
+            percentile_curve: all.curve(),
             client_cpu_us_per_op: rounded(
                 cpu.as_secs_f64() * 1e6 / (ops + errors).max(1) as f64,
                 2,
@@ -121,8 +140,11 @@ impl Report {
             open_loop,
             events: measured.changes.iter().map(event).collect(),
             repeats: measured.repeats.clone(),
+            notes: Vec::new(),
             config: Config::new(options),
-        }
+        };
+        report.notes = summary::notes(&report);
+        report
     }
 }
 

@@ -15,6 +15,7 @@ use super::caller::{Caller, Problem};
 use crate::target::Connections;
 use crate::target::connections::open_stores;
 use crate::target::watcher::Watcher;
+use crate::workload::keys::Keys;
 use crate::workload::values::Finding;
 use crate::{Error, Observer};
 
@@ -91,8 +92,9 @@ pub(super) async fn start(
     let count = options.watchers.get();
     let watchers =
         Arc::new(Watchers { count, timeout: options.target.timeout, in_flight: Mutex::default() });
+    let prefix = Keys::new(placement, options.dataset.key_prefix).common_start();
     for store in open_stores(&options.target, Connections::PerClient, count, true).await? {
-        let mut watcher = Watcher::open(&store, placement).await?;
+        let mut watcher = Watcher::open(&store, prefix.clone()).await?;
         let watchers = Arc::clone(&watchers);
         let observer = Arc::clone(observer);
         tasks.spawn(async move {

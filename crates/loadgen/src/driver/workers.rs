@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use kvorum_client::{Error, Placement};
 
 use crate::driver::caller::{Caller, Problem};
+#[cfg(feature = "redis")]
+use crate::driver::consumers::Consumers;
 use crate::driver::pacer::Pacer;
 use crate::driver::run_state::RunState;
 use crate::driver::watchers::Watchers;
@@ -16,17 +18,18 @@ use crate::workload::random::Random;
 use crate::workload::records::Records;
 use crate::workload::values::{Finding, Values};
 use crate::workload::versions::Versions;
-use crate::workload::{Operation, Workload};
+use crate::workload::{KeyPrefix, Operation, Workload};
 
 /// How long a closed-loop client waits after an error, so that it does not flood a cluster that
 /// rejects requests immediately.
-const RETRY_DELAY: Duration = Duration::from_millis(10);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// State shared by all clients of a run.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) workload: Workload,
     pub(crate) placement: Placement,
+    pub(crate) key_prefix: KeyPrefix,
     pub(crate) records: Records,
     pub(crate) values: Values,
     /// Empty unless the workload has compare-and-sets.
@@ -39,9 +42,16 @@ pub(crate) struct Job {
     pub(crate) history: Option<Events>,
     /// `None` unless the workload is `watch`.
     pub(crate) watchers: Option<Arc<Watchers>>,
+    /// `None` unless the workload is `queue`.
+    #[cfg(feature = "redis")]
+    pub(crate) consumers: Option<Arc<Consumers>>,
 }
 
 impl Job {
+    pub(crate) fn keys(&self) -> Keys {
+        Keys::new(self.placement, self.key_prefix)
+    }
+
     /// Records as failed the scheduled operations before number `end` that no client has taken, and
     /// returns their count. Without them, a stall at the end of a run would hardly show.
     pub(crate) fn fail_unstarted(&self, end: u64) -> u64 {
@@ -66,7 +76,7 @@ impl Job {
 /// Runs one client until the run ends.
 pub(crate) async fn work(caller: Caller, mut random: Random) {
     let job = &caller.job;
-    let mut keys = Keys::new(job.placement);
+    let mut keys = job.keys();
     let mut start = Instant::now();
     loop {
         if let Some(pacer) = &job.pacer {
@@ -78,12 +88,14 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
             pacer.close();
         }
         let operation = job.workload.draw(&mut random);
-        let record = job.records.choose(operation, &mut random);
+        let choice = job.records.choose(operation, &mut random);
         let run_state = turn.counts.then_some(&job.run_state);
         let in_flight = InFlight { run_state, operation, start, started: Instant::now() };
         let measured = turn.counts.then_some(start);
-        let outcome = caller.perform(operation, record, measured, &mut keys, &mut random).await;
+        let outcome =
+            caller.perform(operation, choice.record, measured, &mut keys, &mut random).await;
         let end = Instant::now();
+        job.records.end(choice);
         let failed = outcome.is_err();
         if !failed {
             job.run_state.success(end);
@@ -145,6 +157,8 @@ fn describe(operation: Operation, problem: &Problem) -> String {
             format!("the value of {} is corrupt; see kvctl why {0}", String::from_utf8_lossy(key))
         }
         Problem::Undelivered => "a watcher did not receive a put within --timeout".into(),
+        #[cfg(feature = "redis")]
+        Problem::Unacknowledged => "no consumer acknowledged a job within --timeout".into(),
         Problem::Abandoned => {
             format!("{} failed: no response by the end of the run", operation.name())
         }

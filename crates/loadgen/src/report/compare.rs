@@ -24,6 +24,9 @@ const COMPARED: [Metric; 7] = [
     Metric::P999,
 ];
 
+/// A confidence interval whose ends are further apart than this factor is not printed.
+const WIDEST_RANGE: f64 = 10.0;
+
 /// Two reports side by side. `Display` gives a table.
 #[derive(Debug)]
 pub struct Comparison<'a> {
@@ -127,6 +130,11 @@ impl Row {
     fn difference(&self) -> String {
         let percent = |ratio: f64| format!("{:+.0}", (ratio - 1.0) * 100.0);
         let range = match (self.low, self.high) {
+            (Some(low), Some(high)) if high > WIDEST_RANGE * low => match self.verdict {
+                Verdict::Different if low > 1.0 => format!(" (at least {}%)", percent(low)),
+                Verdict::Different => format!(" (at least {}%)", percent(high)),
+                _ => self.ratio.map_or_default(|ratio| format!(" ({}% so far)", percent(ratio))),
+            },
             (Some(low), Some(high)) => format!(" ({} to {}%)", percent(low), percent(high)),
             _ => String::new(),
         };
@@ -214,6 +222,18 @@ mod tests {
         assert_eq!(differences(&before, &before.runs()[0])[1], "no difference shown");
         assert_eq!(apart[0], "+50% (+45 to +55%)");
         assert_eq!((&apart[1][..], &apart[5][..]), ("different", "-50% (-52 to -48%)"));
+    }
+
+    #[test]
+    fn an_interval_that_says_nothing_is_replaced_by_the_estimate() {
+        let report = |throughputs: [u64; 2]| {
+            let run = |throughput| json!({"ops": 1, "errors": 0, "throughput": throughput});
+            let mut report = run(1);
+            report["repeats"] = throughputs.map(run).to_vec().into();
+            serde_json::from_value::<SavedReport>(report).unwrap()
+        };
+        let row = Row::new(Metric::Throughput, &report([1000, 1001]), &report([80, 125]));
+        assert_eq!(row.difference(), "inconclusive (-90% so far)");
     }
 
     #[test]

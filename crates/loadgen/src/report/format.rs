@@ -55,6 +55,15 @@ pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
     format!("{} {}", grouped(count), if count == 1 { one } else { more })
 }
 
+/// Describes a closed loop, or an open one by its `rate` or by the ends of its `ramp`.
+pub(crate) fn pace(rate: Option<u64>, ramp: Option<[u64; 2]>) -> String {
+    match (ramp, rate) {
+        (Some([from, to]), _) => format!("open loop at {} to {} ops/s", grouped(from), grouped(to)),
+        (None, Some(rate)) => format!("open loop at {} ops/s", grouped(rate)),
+        (None, None) => "closed loop".into(),
+    }
+}
+
 /// Wraps text to the width of reports.
 pub(crate) fn paragraph(text: &str) -> String {
     kvorum_cli::internal::wrapped(text, WIDTH)

@@ -2,6 +2,8 @@
 
 use crate::report::format::{grouped, latency, percent};
 use crate::report::saved::SavedReport;
+use crate::stats::latencies::Percentiles;
+use crate::stats::share;
 
 /// A metric of a run. Latencies are in microseconds, and errors are a fraction from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,18 +46,44 @@ impl Metric {
         }
     }
 
+    pub(crate) fn named(name: &str) -> Option<Metric> {
+        Metric::ALL.into_iter().find(|metric| metric.name() == name)
+    }
+
     pub(crate) fn of(self, run: &SavedReport) -> f64 {
-        let latency = run.latency();
         match self {
             Metric::Throughput => run.throughput,
-            Metric::Errors => crate::stats::share(run.errors, run.ops.saturating_add(run.errors)),
+            Metric::Errors => share(run.errors, run.ops.saturating_add(run.errors)),
             Metric::Outage => run.longest_without_success.seconds * 1e6,
-            Metric::Mean => latency.mean,
-            Metric::P50 => latency.p50,
-            Metric::P95 => latency.p95,
-            Metric::P99 => latency.p99,
-            Metric::P999 => latency.p999,
-            Metric::Max => latency.max,
+            _ => self.of_latencies(&run.latency()).expect("the other metrics are latencies"),
+        }
+    }
+
+    /// The value for one kind of operation; `None` if the run did not measure it.
+    pub(crate) fn of_kind(self, run: &SavedReport, kind: &str) -> Option<f64> {
+        let counts = run.counts.get(kind);
+        match self {
+            Metric::Throughput => counts.map(|counts| run.throughput * share(counts.ops, run.ops)),
+            Metric::Errors => {
+                counts.map(|counts| share(counts.errors, counts.ops.saturating_add(counts.errors)))
+            }
+            _ => self.of_latencies(run.latency_us.get(kind)?),
+        }
+    }
+
+    pub(crate) fn is_latency(self) -> bool {
+        !matches!(self, Metric::Throughput | Metric::Errors | Metric::Outage)
+    }
+
+    fn of_latencies(self, latencies: &Percentiles) -> Option<f64> {
+        match self {
+            Metric::Throughput | Metric::Errors | Metric::Outage => None,
+            Metric::Mean => Some(latencies.mean),
+            Metric::P50 => Some(latencies.p50),
+            Metric::P95 => Some(latencies.p95),
+            Metric::P99 => Some(latencies.p99),
+            Metric::P999 => Some(latencies.p999),
+            Metric::Max => Some(latencies.max),
         }
     }
 

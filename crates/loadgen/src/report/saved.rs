@@ -9,8 +9,8 @@ use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::Error;
-use crate::report::format::{counted, grouped, one_line};
-use crate::report::schema::{Event, Interval, Outage, Report};
+use crate::report::format::{counted, grouped, one_line, pace};
+use crate::report::schema::{Counts, Event, Interval, Outage, Report};
 use crate::stats::latencies::Percentiles;
 
 /// The size limit of a report: about two weeks of intervals.
@@ -25,7 +25,8 @@ pub struct SavedReport {
     pub(crate) workload: String,
     #[serde(default)]
     pub(crate) clients: usize,
-    target: Option<String>,
+    pub(crate) target: Option<String>,
+    pub(crate) date: Option<String>,
     records: Option<u64>,
     value_size: Option<u64>,
     #[serde(default)]
@@ -34,7 +35,15 @@ pub struct SavedReport {
     pub(crate) errors: u64,
     pub(crate) throughput: f64,
     #[serde(default)]
-    latency_us: BTreeMap<String, Percentiles>,
+    pub(crate) misses: u64,
+    #[serde(default)]
+    pub(crate) counts: BTreeMap<String, Counts>,
+    #[serde(default)]
+    pub(crate) notes: Vec<String>,
+    #[serde(default)]
+    pub(crate) percentile_curve: Vec<[f64; 2]>,
+    #[serde(default)]
+    pub(crate) latency_us: BTreeMap<String, Percentiles>,
     #[serde(default)]
     overall_latency_us: Option<Percentiles>,
     #[serde(default)]
@@ -86,6 +95,7 @@ pub(crate) struct TargetRate {
 pub(crate) struct Second {
     pub(crate) at: f64,
     pub(crate) throughput: f64,
+    pub(crate) offered: Option<f64>,
     pub(crate) errors: u64,
     pub(crate) p50: f64,
     pub(crate) p99: f64,
@@ -129,14 +139,17 @@ impl SavedReport {
 
     /// Describes the workload, the number of clients and the rate.
     pub(crate) fn setting(&self) -> String {
-        let pace = self.open_loop.map_or("closed loop".into(), |open| {
-            format!("open loop at {} ops/s", grouped(open.rate))
-        });
+        let pace = pace(self.open_loop.map(|open| open.rate), self.config.ramp);
         format!(
             "workload {}, {}, {pace}",
             one_line(&self.workload),
             counted(self.clients as u64, "client", "clients")
         )
+    }
+
+    /// Whether the offered rate changed during the run.
+    pub(crate) fn is_ramp(&self) -> bool {
+        self.config.ramp.is_some()
     }
 
     /// The options beyond [`SavedReport::setting`] that both reports record and that differ.
@@ -166,6 +179,11 @@ impl SavedReport {
         let thin = |seconds: &[Second]| Second {
             at: seconds[seconds.len() - 1].at,
             throughput: seconds.iter().map(|it| it.throughput).sum::<f64>() / seconds.len() as f64,
+            offered: seconds
+                .iter()
+                .map(|second| second.offered)
+                .sum::<Option<f64>>()
+                .map(|sum| sum / seconds.len() as f64),
             errors: seconds.iter().map(|it| it.errors).fold(0, u64::saturating_add),
             p50: worst(seconds, |it| it.p50),
             p99: worst(seconds, |it| it.p99),

@@ -15,6 +15,8 @@ pub(crate) struct Report {
     pub(crate) target: &'static str,
     pub(crate) version: &'static str,
     pub(crate) state: State,
+    /// When the measurement began, in RFC 3339.
+    pub(crate) date: String,
     pub(crate) workload: String,
     pub(crate) clients: usize,
     /// The maximum, if value sizes vary.
@@ -26,6 +28,10 @@ pub(crate) struct Report {
     pub(crate) errors: u64,
     /// Failed operations as a fraction of all operations, from 0 to 1.
     pub(crate) error_share: f64,
+    /// The first few distinct errors.
+    pub(crate) error_messages: Vec<String>,
+    /// `ops` and `errors` for each kind of operation that occurred.
+    pub(crate) counts: BTreeMap<&'static str, Counts>,
     /// The time to failure, in microseconds; `None` if no operation failed.
     pub(crate) error_us: Option<Percentiles>,
     /// Failed operations that were rejected because of overload.
@@ -56,6 +62,8 @@ pub(crate) struct Report {
     pub(crate) latency_us: BTreeMap<&'static str, Percentiles>,
     /// Latency over all kinds of operation.
     pub(crate) overall_latency_us: Percentiles,
+    /// Pairs of a percentile and its latency, over all kinds of operation.
+    pub(crate) percentile_curve: Vec<[f64; 2]>,
     /// The load generator's CPU time per operation, including failed ones.
     pub(crate) client_cpu_us_per_op: f64,
     pub(crate) generator: Generator,
@@ -65,7 +73,29 @@ pub(crate) struct Report {
     pub(crate) events: Vec<Event>,
     /// All runs of a `--repeat`, including this one; empty for a single run.
     pub(crate) repeats: Vec<Repeat>,
+    /// The caveats that the summary prints.
+    pub(crate) notes: Vec<String>,
     pub(crate) config: Config,
+}
+
+impl Report {
+    /// The operations that started and failed.
+    pub(crate) fn failed(&self) -> u64 {
+        self.errors.saturating_sub(self.open_loop.map_or(0, |open| open.not_begun))
+    }
+
+    /// Whether an open loop has lost more of its rate to failed operations than to a backlog.
+    pub(crate) fn is_limited_by_errors(&self) -> bool {
+        let not_begun = self.errors - self.failed();
+        self.failed() > not_begun && self.failed() > self.ops / 200
+    }
+}
+
+/// The operations of one kind.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    pub(crate) ops: u64,
+    pub(crate) errors: u64,
 }
 
 /// The main metrics of one run of a `--repeat`.
@@ -137,6 +167,9 @@ pub(crate) struct Interval {
     /// The end of the interval, in seconds since the end of the warm-up.
     pub(crate) at: f64,
     pub(crate) throughput: f64,
+    /// The operations that an open loop scheduled in the interval, per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) offered: Option<f64>,
     pub(crate) errors: u64,
     /// Latency of the operations that completed in the interval, in microseconds; 0 if none did.
     pub(crate) p50: f64,
@@ -149,15 +182,22 @@ pub(crate) struct Interval {
 /// The options of the run.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Config {
+    /// Without logins.
     pub(crate) endpoints: Vec<String>,
     pub(crate) keyspace: String,
     pub(crate) distribution: Distribution,
+    /// The Zipfian constant, if the distribution has one.
+    pub(crate) skew: Option<f64>,
+    pub(crate) key_prefix: String,
+    pub(crate) compressible_percent: u8,
     /// As text, such as `100 B` or `200 to 2048 B`.
     pub(crate) value_sizes: String,
     /// `per-node`, `own`, or a number.
     pub(crate) connections: Connections,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) watchers: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) consumers: Option<usize>,
     pub(crate) read_level: Option<String>,
     pub(crate) write_level: Option<String>,
     /// The target rate; for a ramp, its mean.
@@ -171,8 +211,10 @@ pub(crate) struct Config {
     pub(crate) seed: u64,
     pub(crate) strict: bool,
     pub(crate) sloppy: bool,
-    /// Whether failed requests were retried. Only Kvorum's client does that.
+    /// Whether failed requests were retried. Only Kvorum's client and Cassandra's do that.
     pub(crate) retries: bool,
     /// Whether indeterminate writes were retried too.
     pub(crate) retry_indeterminate: bool,
+    /// The delay of speculative executions, if there are any.
+    pub(crate) speculate_s: Option<f64>,
 }

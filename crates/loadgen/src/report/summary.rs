@@ -4,12 +4,13 @@
 use std::fmt::Write;
 
 use crate::report::faults::{Fault, faults};
-use crate::report::format::{counted, grouped, latency, paragraph, percent};
+use crate::report::format::{counted, grouped, latency, one_line, pace, paragraph, percent};
 use crate::report::schema::Report;
 use crate::stats::generator::Limit;
 use crate::stats::latencies::{Latencies, Percentiles};
-use crate::stats::per_second;
 use crate::stats::recorder::Recorder;
+use crate::stats::{per_second, share};
+use crate::workload::Skew;
 
 /// Shorter gaps between successes are treated as noise, not as an outage.
 const OUTAGE_S: f64 = 0.5;
@@ -18,32 +19,41 @@ pub(crate) fn text(report: &Report, recorder: &Recorder) -> String {
     let mut text = paragraph(&heading(report));
     text += &table(report, recorder);
     text += &paragraph(&totals_line(report));
-    for note in notes(report) {
+    for note in &report.notes {
         text += &paragraph(&format!("note: {note}"));
     }
     text
 }
 
 fn heading(report: &Report) -> String {
-    let distribution = format!("{:?}", report.config.distribution).to_lowercase();
-    let pace = match (report.config.ramp, report.config.rate) {
-        (Some([from, to]), _) => {
-            format!("open loop at {} to {} ops/s", grouped(from), grouped(to))
-        }
-        (None, Some(rate)) => format!("open loop at {} ops/s", grouped(rate)),
-        (None, None) => "closed loop".into(),
-    };
+    let pace = pace(report.config.rate, report.config.ramp);
     let target =
         if report.target == "kvorum" { String::new() } else { format!("{}, ", report.target) };
     let retries = if target.is_empty() && !report.config.retries { ", no retries" } else { "" };
     format!(
-        "{target}workload {}: {} {}, {pace}, {} of {}, {distribution}{retries}",
+        "{target}workload {}: {} {}, {pace}, {}{retries}",
         report.workload,
         counted(report.clients as u64, "client", "clients"),
         report.config.connections.text(),
-        counted(report.records, "record", "records"),
-        report.config.value_sizes,
+        data(report),
     )
+}
+
+/// Describes the records and their distribution, or the jobs of a queue.
+fn data(report: &Report) -> String {
+    let config = &report.config;
+    let mut sizes = config.value_sizes.clone();
+    if config.compressible_percent > 0 {
+        put(&mut sizes, format_args!(", {}% compressible", config.compressible_percent));
+    }
+    if let Some(consumers) = config.consumers {
+        return format!("{}, jobs of {sizes}", counted(consumers as u64, "consumer", "consumers"));
+    }
+    let mut distribution = format!("{:?}", config.distribution).to_lowercase();
+    if let Some(skew) = config.skew.filter(|skew| *skew != Skew::default().0) {
+        put(&mut distribution, format_args!(" with skew {skew}"));
+    }
+    format!("{} of {sizes}, {distribution}", counted(report.records, "record", "records"))
 }
 
 /// The latency table, with columns sized to their content.
@@ -53,8 +63,8 @@ fn table(report: &Report, recorder: &Recorder) -> String {
     let time = std::time::Duration::from_secs_f64(report.seconds);
     let succeeded = |name: &str, latencies: &Latencies| {
         let throughput = per_second(latencies.count(), time);
-        let pace = grouped(throughput.round() as u64);
-        row(name, latencies.count(), pace, latencies.percentiles())
+        let rate = grouped(throughput.round() as u64);
+        row(name, latencies.count(), rate, latencies.percentiles())
     };
     let kinds: Vec<_> = recorder.kinds().collect();
     rows.extend(kinds.iter().map(|(kind, latencies)| succeeded(kind.name(), latencies)));
@@ -103,7 +113,7 @@ fn totals_line(report: &Report) -> String {
 }
 
 /// Caveats that affect how the results should be read.
-fn notes(report: &Report) -> Vec<String> {
+pub(crate) fn notes(report: &Report) -> Vec<String> {
     let mut notes = Vec::new();
     let outage = report.longest_without_success;
     if outage.seconds >= OUTAGE_S && report.errors + report.ops > 0 {
@@ -163,7 +173,17 @@ fn missed_rate_note(report: &Report) -> Option<String> {
     let open = report.open_loop.filter(|open| !open.kept_up)?;
     let culprit = if report.generator.limit == Limit::Busy { "kvbench" } else { "the cluster" };
     let (done, asked) = (grouped(report.throughput.round() as u64), grouped(open.rate));
-    let mut note = format!("{culprit} did not keep up: {done} of {asked} operations per second");
+    let average = if report.config.ramp.is_some() { " on average" } else { "" };
+    let rates = format!("{done} of {asked} operations per second{average}");
+    if report.is_limited_by_errors() {
+        let failed = percent(share(report.failed(), report.ops + report.errors));
+        let first = report.error_messages.first().map_or("unknown", String::as_str);
+        let first = one_line(first);
+        return Some(format!(
+            "{rates} succeeded, because {failed} failed; the first error: {first}"
+        ));
+    }
+    let mut note = format!("{culprit} did not keep up: {rates}");
     if open.not_begun > 0 {
         let waited = grouped(open.not_begun);
         put(

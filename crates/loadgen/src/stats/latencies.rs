@@ -8,6 +8,8 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use super::rounded;
+
 /// Latencies are recorded to three significant digits, from 0.1 µs to an hour.
 const DIGITS: u8 = 3;
 const SHORTEST_NS: u64 = 100;
@@ -110,6 +112,15 @@ impl Latencies {
         micros(self.succeeded.value_at_quantile(among_successes) as f64)
     }
 
+    /// Pairs of a percentile and its latency, four for each factor of ten in the share of slower
+    /// operations. They end at 99.9999%, or where no operation is slower.
+    pub(crate) fn curve(&self) -> Vec<[f64; 2]> {
+        let all = (self.count() + self.failed) as f64;
+        let slower_shares = (0..=24).map(|step| 10f64.powf(-f64::from(step) / 4.0));
+        let point = |slower: f64| [rounded(100.0 * (1.0 - slower), 6), self.quantile(1.0 - slower)];
+        slower_shares.take_while(|slower| slower * all > 0.999).map(point).collect()
+    }
+
     pub(crate) fn percentiles(&self) -> Percentiles {
         Percentiles {
             p50: self.quantile(0.5),
@@ -154,6 +165,14 @@ mod tests {
         ] {
             assert!(near(measured, expected), "{percentiles:?}");
         }
+    }
+
+    #[test]
+    fn the_curve_ends_where_the_operations_do() {
+        let curve = latencies(1..=1000).curve();
+        assert_eq!((curve.len(), curve[0][0], curve[4][0], curve[12][0]), (13, 0.0, 90.0, 99.9));
+        assert!(near(curve[4][1], 900.0) && near(curve[8][1], 990.0), "{curve:?}");
+        assert!(Latencies::new().curve().is_empty());
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Opens the connections to the target, and assigns them to clients.
 
-use kvorum_client::{Client, Config, Placement, Route};
+use kvorum_client::{Client, Config, Error as ClientError, Placement, Route};
 use serde::{Serialize, Serializer};
 use tokio::task::JoinSet;
 
+use super::http::Http;
+use super::memcached::Memcached;
 use super::store::Store;
 use super::{Backend, Target};
 use crate::Error;
@@ -12,7 +14,8 @@ use crate::Error;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Connections {
-    /// All share one connection to each node; a request goes to a replica of its key.
+    /// All share one connection to each node; a request goes to a replica of its key. For HTTP and
+    /// memcached, whose connections carry one request at a time, this means `PerClient`.
     PerNode,
     /// They share this many connections (at least one), each to one of the endpoints.
     Shared(usize),
@@ -21,6 +24,14 @@ pub enum Connections {
 }
 
 impl Connections {
+    /// How the clients of `backend` really share their connections.
+    pub(crate) fn for_backend(self, backend: Backend) -> Connections {
+        match (self, backend) {
+            (Connections::PerNode, Backend::Http | Backend::Memcached) => Connections::PerClient,
+            _ => self,
+        }
+    }
+
     /// A description for the summary, such as "sharing 8 connections".
     pub(crate) fn text(self) -> String {
         match self {
@@ -54,42 +65,63 @@ pub(crate) async fn open_stores(
         let opened = open(target, sharing, clients, retries).await?;
         return Ok(opened.into_iter().map(Store::Kvorum).collect());
     }
-    let connections = match sharing {
+    let connections = match sharing.for_backend(target.backend) {
+        // One such client has a connection to each node.
+        Connections::PerNode if target.backend == Backend::RedisCluster => 1,
         Connections::PerNode => endpoints.len().min(clients),
         Connections::Shared(number) => number.min(clients),
         Connections::PerClient => clients,
     };
+    #[cfg(feature = "cassandra")]
+    if target.backend == Backend::Cassandra {
+        // The driver has its own pool of connections.
+        let pool = if sharing == Connections::PerNode { 1 } else { connections };
+        let pool = pool.try_into().expect("there is a client");
+        let opened = super::cassandra::Cassandra::connect(target, pool, retries).await;
+        let opened = opened.map_err(|error| connect_failure(target.backend, error))?;
+        return Ok(vec![Store::Cassandra(opened); clients]);
+    }
     let mut opened = Vec::with_capacity(connections);
-    for endpoint in endpoints.iter().cycle().take(connections) {
-        opened.push(connect_other(target, endpoint).await.map_err(|error| {
-            let name = target.backend.name();
-            Error::Unavailable(format!("cannot connect to {name} at {endpoint}: {error}"))
-        })?);
+    for number in 0..connections {
+        let store = connect_other(target, number % endpoints.len()).await;
+        opened.push(store.map_err(|error| connect_failure(target.backend, error))?);
     }
     Ok(opened.iter().cycle().take(clients).cloned().collect())
 }
 
-/// Opens one connection to Redis or etcd.
-#[cfg_attr(
-    not(any(feature = "redis", feature = "etcd")),
-    expect(unused_variables, reason = "there is no other backend")
-)]
-async fn connect_other(
-    target: &Target,
-    endpoint: &str,
-) -> Result<Store, Box<dyn std::error::Error>> {
+/// Opens a client of the endpoint at `index`, other than Kvorum's own.
+async fn connect_other(target: &Target, index: usize) -> Result<Store, ClientError> {
+    let endpoint = target.parsed_endpoints().swap_remove(index);
     match target.backend {
+        Backend::Http => Http::connect(target, index).await.map(Store::Http),
+        Backend::Memcached => Memcached::connect(target, &endpoint).await.map(Store::Memcached),
         #[cfg(feature = "redis")]
-        Backend::Redis => {
-            Ok(Store::Redis(super::redis::Redis::connect(endpoint, target.timeout).await?))
+        Backend::Redis => super::redis::Redis::connect(target, &endpoint).await.map(Store::Redis),
+        #[cfg(feature = "redis")]
+        Backend::RedisCluster => {
+            super::redis::Redis::connect_cluster(target).await.map(Store::Redis)
         }
         #[cfg(feature = "etcd")]
         Backend::Etcd => {
-            Ok(Store::Etcd(super::etcd::Etcd::connect(endpoint, target.timeout).await?))
+            let opened = super::etcd::Etcd::connect(&endpoint.address, target.timeout).await;
+            opened.map(Store::Etcd).map_err(|error| endpoint.no_connection(&error))
         }
         other => {
-            Err(format!("kvorum-loadgen was built without the feature `{}`", other.name()).into())
+            let feature = if other.speaks_redis() { "redis" } else { other.name() };
+            let message = format!("kvorum-loadgen was built without the feature `{feature}`");
+            Err(endpoint.no_connection(&message))
         }
+    }
+}
+
+fn connect_failure(backend: Backend, error: ClientError) -> Error {
+    let name = backend.name();
+    match error {
+        ClientError::Rejected { endpoint, message }
+        | ClientError::TimedOut { endpoint, message } => {
+            Error::Unavailable(format!("cannot connect to {name} at {endpoint}: {message}"))
+        }
+        refusal => Error::client(&format!("connect to {name}"), &refusal),
     }
 }
 

@@ -9,7 +9,7 @@ use prost::Message;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::store::{Swap, no_response};
@@ -228,11 +228,7 @@ impl Etcd {
     }
 
     /// Returns once the watch is established. etcd keeps it open after the last request.
-    pub(super) async fn watch(
-        &self,
-        from: &'static str,
-        to: &'static str,
-    ) -> Result<Watch, String> {
+    pub(super) async fn watch(&self, from: String, to: String) -> Result<Watch, String> {
         let range = RangeRequest { key: from.into(), range_end: to.into(), limit: 0 };
         let request = Request::new(WatchRequest { create: Some(range) });
         let mut service = Grpc::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
@@ -296,12 +292,33 @@ impl Etcd {
         A: Message + Default + 'static,
     {
         let failed = |message: String| no_response(&self.endpoint, is_write, message);
-        let mut service = Grpc::new(self.channel.clone());
+        // tonic's default limit of 4 MiB would fail a long scan that etcd has answered.
+        let mut service = Grpc::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
         service.ready().await.map_err(|error| failed(error.to_string()))?;
         let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::default());
         let response = service.unary(Request::new(request), path, codec).await;
-        let from_status = |status: Status| failed(status.message().to_owned());
+        let from_status = |status: Status| error_of(&self.endpoint, &status, is_write);
         response.map(tonic::Response::into_inner).map_err(from_status)
+    }
+}
+
+fn error_of(endpoint: &str, status: &Status, is_write: bool) -> Error {
+    let (endpoint, message) = (endpoint.to_owned(), status.message().to_owned());
+    match status.code() {
+        Code::ResourceExhausted if message.contains("too many requests") => {
+            Error::Overloaded { endpoint, message }
+        }
+        // etcd checks its quota again when it applies a write, and then keeps that write.
+        Code::ResourceExhausted if message.contains("space exceeded") => {
+            no_response(&endpoint, is_write, message)
+        }
+        Code::InvalidArgument
+        | Code::OutOfRange
+        | Code::ResourceExhausted
+        | Code::PermissionDenied
+        | Code::Unauthenticated => Error::Invalid { endpoint, message },
+        Code::FailedPrecondition => Error::Rejected { endpoint, message },
+        _ => no_response(&endpoint, is_write, message),
     }
 }
 
@@ -312,4 +329,23 @@ fn only(key: Bytes) -> RangeRequest {
 
 fn revision(pair: Option<&KeyValue>) -> u64 {
     pair.map_or(0, |pair| pair.mod_revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_client::Outcome;
+
+    use super::*;
+
+    #[test]
+    fn a_write_that_etcd_refuses_is_not_in_doubt() {
+        for (status, outcome) in [
+            (Status::invalid_argument("etcdserver: request is too large"), Outcome::NotApplied),
+            (Status::resource_exhausted("etcdserver: too many requests"), Outcome::NotApplied),
+            (Status::resource_exhausted("mvcc: database space exceeded"), Outcome::Unknown),
+            (Status::unavailable("etcdserver: request timed out"), Outcome::Unknown),
+        ] {
+            assert_eq!(error_of("e1:2379", &status, true).outcome(), outcome, "{status}");
+        }
+    }
 }

@@ -28,12 +28,17 @@ impl Target {
     pub async fn check_for_foreign_data(&self, dataset: Dataset) -> Result<(), Error> {
         self.validate()?;
         dataset.validate()?;
-        // Redis servers share no data, so each is checked.
-        let servers = if self.backend == Backend::Redis { self.endpoints.len() } else { 1 };
+        if self.backend == Backend::Cassandra {
+            // The records have a table of their own.
+            return Ok(());
+        }
+        let servers = if self.backend.has_independent_servers() { self.endpoints.len() } else { 1 };
         for store in open_stores(self, Connections::PerNode, servers, true).await? {
             #[cfg(feature = "redis")]
             if let Store::Redis(redis) = &store {
-                check_cache(redis).await?;
+                for primary in redis.primaries() {
+                    check_cache(&primary).await?;
+                }
             }
             check_records(&store, &self.keyspace, dataset).await?;
         }
@@ -42,7 +47,7 @@ impl Target {
 }
 
 async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Result<(), Error> {
-    let mut keys = Keys::new(store.placement(keyspace).await);
+    let mut keys = Keys::new(store.placement(keyspace).await, dataset.key_prefix);
     let reading = GetOptions::new().level(Level::One);
     let options = RequestOptions { reading, ..RequestOptions::default() };
     let mut has_short_records = false;
@@ -59,7 +64,7 @@ async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Resul
                 Ok(None) => {}
                 // Short values are slow to recognise, so the first stands for all.
                 Ok(Some(value)) if value.len() < TRAILER && has_short_records => {}
-                Ok(Some(value)) if is_generated(&value, dataset.seed) => {
+                Ok(Some(value)) if is_generated(&value) => {
                     has_short_records |= value.len() < TRAILER;
                 }
                 Ok(Some(_)) => {

@@ -1,34 +1,56 @@
-//! A client for one Redis server. Concurrent requests are pipelined on one connection, which is
-//! re-established if it breaks.
+//! The Redis commands of the workloads, for one server or for a Redis Cluster.
 
+mod cluster;
+mod server;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_client::{Credentials, Error};
-use redis::aio::{ConnectionManager, ConnectionManagerConfig};
-use redis::{Cmd, ConnectionAddr, FromRedisValue, RedisError};
+use kvorum_client::Error;
+use redis::{Cmd, FromRedisValue};
 
-use super::store::no_response;
+use super::Target;
+use super::endpoint::Endpoint;
+use cluster::Cluster;
+use server::{Asking, Call, Server};
 
-#[derive(Clone)]
-pub(crate) struct Redis {
-    endpoint: String,
-    connection: ConnectionManager,
+/// How long a consumer blocks on an empty queue before it asks again.
+const BLOCK: Duration = Duration::from_secs(1);
+
+/// Clones share their connections.
+#[derive(Debug, Clone)]
+pub(crate) struct Redis(Servers);
+
+#[derive(Debug, Clone)]
+enum Servers {
+    One(Arc<Server>),
+    Cluster(Arc<Cluster>),
 }
 
 impl Redis {
-    pub(crate) async fn connect(endpoint: &str, timeout: Duration) -> Result<Redis, RedisError> {
-        let client = client_of(endpoint)?;
-        let config = ConnectionManagerConfig::new()
-            .set_number_of_retries(1)
-            .set_connection_timeout(Some(timeout))
-            .set_response_timeout(Some(timeout));
-        let connection = ConnectionManager::new_with_config(client, config).await?;
-        Ok(Redis { endpoint: endpoint.to_owned(), connection })
+    pub(super) async fn connect(target: &Target, endpoint: &Endpoint) -> Result<Redis, Error> {
+        let server = Server::new(endpoint.clone(), target.credentials.clone(), target.timeout);
+        server.connect().await?;
+        Ok(Redis(Servers::One(Arc::new(server))))
+    }
+
+    pub(super) async fn connect_cluster(target: &Target) -> Result<Redis, Error> {
+        Ok(Redis(Servers::Cluster(Cluster::connect(target).await?)))
+    }
+
+    /// A client of each server that holds a part of the keys.
+    pub(super) fn primaries(&self) -> Vec<Redis> {
+        match &self.0 {
+            Servers::One(_) => vec![self.clone()],
+            Servers::Cluster(cluster) => {
+                cluster.primaries().into_iter().map(|server| Redis(Servers::One(server))).collect()
+            }
+        }
     }
 
     pub(super) async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
-        let value: Option<Vec<u8>> = self.call(redis::cmd("GET").arg(&key[..]), false).await?;
+        let value: Option<Vec<u8>> = self.read(&key, redis::cmd("GET").arg(&key[..])).await?;
         Ok(value.map(Bytes::from))
     }
 
@@ -43,22 +65,38 @@ impl Redis {
         if let Some(ttl) = ttl {
             set.arg("PX").arg(ttl.as_millis() as u64);
         }
-        self.call(&set, true).await
+        self.write(&key, &set).await
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<(), Error> {
-        let _: u64 = self.call(redis::cmd("DEL").arg(&key[..]), true).await?;
-        Ok(())
+        self.write(&key, redis::cmd("DEL").arg(&key[..])).await
     }
 
     pub(super) async fn increment(&self, key: Bytes) -> Result<(), Error> {
-        let _: i64 = self.call(redis::cmd("INCR").arg(&key[..]), true).await?;
-        Ok(())
+        self.write(&key, redis::cmd("INCR").arg(&key[..])).await
+    }
+
+    pub(super) async fn push(&self, list: &[u8], element: &[u8]) -> Result<(), Error> {
+        self.write(list, redis::cmd("LPUSH").arg(list).arg(element)).await
+    }
+
+    /// Moves the oldest element of `from` to `to`, and returns it. Blocks for up to a second, and
+    /// holds up the other commands of its connection meanwhile.
+    pub(super) async fn take(&self, from: &[u8], to: &[u8]) -> Result<Option<Bytes>, Error> {
+        let mut command = redis::cmd("BLMOVE");
+        command.arg(from).arg(to).arg("RIGHT").arg("LEFT").arg(BLOCK.as_secs());
+        let call = Call { command: &command, is_write: true, blocks_for: BLOCK };
+        let element: Option<Vec<u8>> = self.call(from, call).await?;
+        Ok(element.map(Bytes::from))
+    }
+
+    pub(super) async fn remove(&self, list: &[u8], element: &[u8]) -> Result<(), Error> {
+        self.write(list, redis::cmd("LREM").arg(list).arg(1).arg(element)).await
     }
 
     /// False also if the server does not tell, as managed services do not.
     pub(super) async fn has_memory_limit(&self) -> bool {
-        let reply = self.call(redis::cmd("CONFIG").arg("GET").arg("maxmemory"), false).await;
+        let reply = self.read(b"", redis::cmd("CONFIG").arg("GET").arg("maxmemory")).await;
         reply.is_ok_and(|(_, bytes): (String, u64)| bytes > 0)
     }
 
@@ -68,7 +106,7 @@ impl Redis {
         loop {
             let mut scan = redis::cmd("SCAN");
             scan.arg(&cursor).arg("COUNT").arg(1000);
-            let (next, keys): (String, Vec<Vec<u8>>) = self.call(&scan, false).await?;
+            let (next, keys): (String, Vec<Vec<u8>>) = self.read(b"", &scan).await?;
             if next == "0" || !keys.is_empty() {
                 return Ok(keys);
             }
@@ -76,63 +114,21 @@ impl Redis {
         }
     }
 
-    async fn call<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
-        let response = command.query_async(&mut self.connection.clone()).await;
-        response.map_err(|error: RedisError| {
-            let message = error.to_string();
-            // An error response from the server, such as out of memory, means that the command had
-            // no effect.
-            if error.code().is_some() {
-                Error::Rejected { endpoint: self.endpoint.clone(), message }
-            } else {
-                no_response(&self.endpoint, is_write, message)
+    async fn read<T: FromRedisValue>(&self, key: &[u8], command: &Cmd) -> Result<T, Error> {
+        self.call(key, Call { command, is_write: false, blocks_for: Duration::ZERO }).await
+    }
+
+    async fn write(&self, key: &[u8], command: &Cmd) -> Result<(), Error> {
+        self.call(key, Call { command, is_write: true, blocks_for: Duration::ZERO }).await
+    }
+
+    async fn call<T: FromRedisValue>(&self, key: &[u8], call: Call<'_>) -> Result<T, Error> {
+        match &self.0 {
+            Servers::One(server) => server.decode(server.send(call, Asking::No).await?, call),
+            Servers::Cluster(cluster) => {
+                let (server, reply) = Box::pin(cluster.send(key, call)).await?;
+                server.decode(reply, call)
             }
-        })
-    }
-}
-
-/// Fails if `endpoint` is `USER:PASSWORD@HOST:PORT`, and the network could read that password. On
-/// Kvorum's Redis port, it is a token.
-pub(super) fn check_password(endpoint: &str, credentials: &Credentials) -> Result<(), String> {
-    // Connecting reports a malformed endpoint.
-    let Ok(client) = client_of(endpoint) else { return Ok(()) };
-    let info = client.get_connection_info();
-    if let ConnectionAddr::Tcp(host, _) = info.addr()
-        && info.redis_settings().password().is_some()
-        && !credentials.may_send_secret_to(host)
-    {
-        return Err(format!(
-            "the password is not sent to {host}, because --target redis has no TLS; add \
-             --token-without-tls to let the network read it"
-        ));
-    }
-    Ok(())
-}
-
-/// Parses the endpoint, and does not connect yet.
-fn client_of(endpoint: &str) -> Result<redis::Client, RedisError> {
-    redis::Client::open(format!("redis://{endpoint}"))
-}
-
-impl std::fmt::Debug for Redis {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Redis({})", self.endpoint)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_password_goes_only_to_loopback_unless_that_is_allowed() {
-        let credentials = Credentials::new();
-        for endpoint in ["db1.example:7403", "ada:kvt_1@127.0.0.1:7403", ":kvt_1@[::1]:7403"] {
-            assert_eq!(check_password(endpoint, &credentials), Ok(()), "{endpoint}");
         }
-        let remote = ":kvt_1@db1.example:7403";
-        let refusal = check_password(remote, &credentials).unwrap_err();
-        assert!(refusal.contains("--token-without-tls") && !refusal.contains("kvt_1"), "{refusal}");
-        assert_eq!(check_password(remote, &credentials.token_without_tls(true)), Ok(()));
     }
 }

@@ -1,5 +1,5 @@
-//! One interface to Kvorum, Redis and etcd, so that the same loop measures all three. Errors of the
-//! other systems are mapped to those of Kvorum's client.
+//! One interface to all targets, so that the same loop measures them. Errors of the other clients
+//! are mapped to those of Kvorum's client.
 
 use std::time::Duration;
 
@@ -9,8 +9,12 @@ use kvorum_client::{
     RangeOptions, ScanOptions, Step, Transaction, UpdateOptions,
 };
 
+#[cfg(feature = "cassandra")]
+use super::cassandra::Cassandra;
 #[cfg(feature = "etcd")]
 use super::etcd::Etcd;
+use super::http::Http;
+use super::memcached::Memcached;
 #[cfg(feature = "redis")]
 use super::redis::Redis;
 use crate::workload::random::Random;
@@ -23,6 +27,10 @@ pub(crate) enum Store {
     Redis(Redis),
     #[cfg(feature = "etcd")]
     Etcd(Etcd),
+    Http(Http),
+    Memcached(Memcached),
+    #[cfg(feature = "cassandra")]
+    Cassandra(Cassandra),
 }
 
 /// The options for each kind of request. All but `ttl` apply only to Kvorum.
@@ -37,7 +45,6 @@ pub(crate) struct RequestOptions {
     /// The number of partitions. Each scan starts in a random one.
     pub(crate) partitions: u32,
     /// The TTL of written values.
-    #[cfg_attr(not(feature = "redis"), expect(dead_code, reason = "only Redis reads it"))]
     pub(crate) ttl: Option<Duration>,
 }
 
@@ -53,10 +60,16 @@ impl Store {
     pub(crate) fn kvorum(&self) -> Option<&Client> {
         match self {
             Store::Kvorum(client) => Some(client),
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => None,
-            #[cfg(feature = "etcd")]
-            Store::Etcd(_) => None,
+            _ => None,
+        }
+    }
+
+    /// The client for commands on lists.
+    #[cfg(feature = "redis")]
+    pub(super) fn lists(&self) -> Result<&Redis, Error> {
+        match self {
+            Store::Redis(redis) => Ok(redis),
+            _ => Err(unsupported("queues")),
         }
     }
 
@@ -84,6 +97,10 @@ impl Store {
             Store::Redis(redis) => redis.get(key).await,
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.get(key)).await,
+            Store::Http(http) => Box::pin(http.get(key)).await,
+            Store::Memcached(memcached) => Box::pin(memcached.get(key)).await,
+            #[cfg(feature = "cassandra")]
+            Store::Cassandra(cassandra) => Box::pin(cassandra.get(key)).await,
         }
     }
 
@@ -101,6 +118,14 @@ impl Store {
             Store::Redis(redis) => redis.put(key, value, request_options.ttl).await,
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.put(key, value)).await,
+            Store::Http(http) => Box::pin(http.put(key, value, request_options.ttl)).await,
+            Store::Memcached(memcached) => {
+                Box::pin(memcached.put(key, value, request_options.ttl)).await
+            }
+            #[cfg(feature = "cassandra")]
+            Store::Cassandra(cassandra) => {
+                Box::pin(cassandra.put(key, value, request_options.ttl)).await
+            }
         }
     }
 
@@ -117,6 +142,10 @@ impl Store {
             Store::Redis(redis) => redis.delete(key).await,
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.delete(key)).await,
+            Store::Http(http) => Box::pin(http.delete(key)).await,
+            Store::Memcached(memcached) => Box::pin(memcached.delete(key)).await,
+            #[cfg(feature = "cassandra")]
+            Store::Cassandra(cassandra) => Box::pin(cassandra.delete(key)).await,
         }
     }
 
@@ -130,10 +159,9 @@ impl Store {
             Store::Kvorum(client) => {
                 client.get_with(key, &request_options.reading).await.map(|got| got.version())
             }
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(no_versions()),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.version(key)).await,
+            _ => Err(unsupported("compare-and-set")),
         }
     }
 
@@ -151,10 +179,9 @@ impl Store {
                 let compared = client.compare_and_set_with(key, expected, value, options).await?;
                 Ok(Swap { is_applied: compared.is_applied, version: compared.version })
             }
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(no_versions()),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.compare_and_set(key, version, value)).await,
+            _ => Err(unsupported("compare-and-set")),
         }
     }
 
@@ -166,10 +193,9 @@ impl Store {
                 let [first, second] = pairs.map(|(key, value)| Step::put(key, value));
                 Ok(client.transact(&condition.then(first).then(second)).await?.succeeded)
             }
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(Error::Config("Redis does not support workload txn".into())),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.put_both(pairs)).await,
+            _ => Err(unsupported("transactions")),
         }
     }
 
@@ -187,6 +213,10 @@ impl Store {
             Store::Redis(redis) => redis.increment(key).await,
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.increment(key)).await,
+            Store::Http(http) => Box::pin(http.increment(key, request_options.ttl)).await,
+            Store::Memcached(memcached) => Box::pin(memcached.increment(key)).await,
+            #[cfg(feature = "cassandra")]
+            Store::Cassandra(_) => Err(unsupported("increments")),
         }
     }
 
@@ -214,24 +244,21 @@ impl Store {
                 }
                 Ok(found)
             }
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(Error::Config("Redis does not support ordered scans".into())),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.scan(key, limit)).await,
+            _ => Err(unsupported("ordered scans")),
         }
     }
 }
 
-#[cfg(feature = "redis")]
-fn no_versions() -> Error {
-    Error::Config("Redis does not support compare-and-set".into())
+fn unsupported(what: &str) -> Error {
+    Error::Config(format!("the target does not support {what}"))
 }
 
 fn drop_written(_: kvorum_client::Written) {}
 
-/// The error for a request that Redis or etcd did not complete: indeterminate for a write, and a
+/// The error for a request that a server did not complete: indeterminate for a write, and a
 /// timeout for a read.
-#[cfg(any(feature = "redis", feature = "etcd"))]
 pub(super) fn no_response(endpoint: &str, is_write: bool, message: String) -> Error {
     let endpoint = endpoint.to_owned();
     if is_write {
@@ -239,4 +266,9 @@ pub(super) fn no_response(endpoint: &str, is_write: bool, message: String) -> Er
     } else {
         Error::TimedOut { endpoint, message }
     }
+}
+
+/// The error for a request without a response within the timeout.
+pub(super) fn timed_out(endpoint: &str, is_write: bool) -> Error {
+    no_response(endpoint, is_write, format!("{endpoint} did not respond within --timeout"))
 }

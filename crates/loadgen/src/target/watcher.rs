@@ -1,7 +1,7 @@
 //! One interface to the watches of Kvorum and etcd.
 
 use bytes::Bytes;
-use kvorum_client::{Client, Placement, Watch, WatchError, WatchOptions};
+use kvorum_client::{Client, Watch, WatchError, WatchOptions};
 
 use super::store::Store;
 use crate::Error;
@@ -11,28 +11,27 @@ pub(crate) enum Watcher {
     Kvorum {
         watch: Box<Watch>,
         client: Client,
-        prefix: &'static str,
+        prefix: String,
     },
     #[cfg(feature = "etcd")]
     Etcd(Box<super::etcd::Watch>),
 }
 
 impl Watcher {
-    pub(crate) async fn open(store: &Store, placement: Placement) -> Result<Watcher, Error> {
+    /// Watches the keys that start with `prefix`, which is followed by digits.
+    pub(crate) async fn open(store: &Store, prefix: String) -> Result<Watcher, Error> {
         match store {
             Store::Kvorum(client) => {
-                let prefix = if placement == Placement::Tag { "{user" } else { "user" };
-                let watch = client.watch(WatchOptions::new().prefix(prefix)).await;
+                let watch = client.watch(WatchOptions::new().prefix(prefix.clone())).await;
                 let watch = Box::new(watch.map_err(Error::watch)?);
                 Ok(Watcher::Kvorum { watch, client: client.clone(), prefix })
             }
-            #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(Error::Invalid("Redis does not support watches".into())),
             #[cfg(feature = "etcd")]
-            Store::Etcd(etcd) => match etcd.watch("user", "user:").await {
+            Store::Etcd(etcd) => match etcd.watch(prefix.clone(), prefix + ":").await {
                 Ok(watch) => Ok(Watcher::Etcd(Box::new(watch))),
                 Err(error) => Err(Error::Unavailable(format!("cannot watch: {error}"))),
             },
+            _ => Err(Error::Invalid("the target does not support watches".into())),
         }
     }
 
@@ -45,7 +44,7 @@ impl Watcher {
                 }
                 // A range has moved, for example. The puts in between count as undelivered.
                 Err(WatchError::Expired { .. }) => {
-                    let reopened = client.watch(WatchOptions::new().prefix(*prefix)).await;
+                    let reopened = client.watch(WatchOptions::new().prefix(prefix.clone())).await;
                     **watch = reopened.map_err(|error| error.to_string())?;
                     Ok(Vec::new())
                 }

@@ -1,9 +1,12 @@
 //! Generates keys: `user` followed by the record number in twelve digits, like YCSB with ordered
 //! inserts and zero padding. Counters start with `incr` instead, because records hold no numbers.
 //! With placement `tag`, all but the last three digits are the tag: `{user000000001}234`.
+//! A dataset's key prefix comes before all that.
 
 use bytes::{Bytes, BytesMut};
 use kvorum_client::Placement;
+
+use super::KeyPrefix;
 
 /// The number of records that twelve digits can address.
 pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
@@ -21,24 +24,33 @@ const BUFFER_BYTES: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     buffer: BytesMut,
+    prefix: KeyPrefix,
     is_tagged: bool,
 }
 
-/// Whether `key` has the form of an untagged record or counter.
+/// Whether `key` ends like an untagged record or counter.
 #[cfg(feature = "redis")]
 pub(crate) fn is_generated(key: &[u8]) -> bool {
-    let number = key.strip_prefix(PREFIX).or_else(|| key.strip_prefix(COUNTER_PREFIX));
-    key.len() == LENGTH && number.is_some_and(|number| number.iter().all(u8::is_ascii_digit))
+    let Some(name) = key.last_chunk::<LENGTH>() else { return false };
+    let number = name.strip_prefix(PREFIX).or_else(|| name.strip_prefix(COUNTER_PREFIX));
+    number.is_some_and(|number| number.iter().all(u8::is_ascii_digit))
 }
 
 impl Keys {
-    pub(crate) fn new(placement: Placement) -> Keys {
-        Keys { buffer: BytesMut::new(), is_tagged: placement == Placement::Tag }
+    pub(crate) fn new(placement: Placement, prefix: KeyPrefix) -> Keys {
+        Keys { buffer: BytesMut::new(), prefix, is_tagged: placement == Placement::Tag }
+    }
+
+    /// The start that the keys of all records have in common.
+    pub(crate) fn common_start(&self) -> String {
+        let name = if self.is_tagged { "{user" } else { "user" };
+        std::format!("{}{name}", self.prefix.as_str())
     }
 
     /// The prefix of all records in the group of `key`.
     pub(crate) fn group(&self, key: &Bytes) -> Bytes {
-        key.slice(..if self.is_tagged { TAG_LENGTH + BRACES } else { PREFIX.len() })
+        let length = if self.is_tagged { TAG_LENGTH + BRACES } else { PREFIX.len() };
+        key.slice(..self.prefix.as_bytes().len() + length)
     }
 
     /// The key of a record.
@@ -54,9 +66,11 @@ impl Keys {
     }
 
     fn split_off(&mut self, key: [u8; LENGTH]) -> Bytes {
-        if self.buffer.capacity() < LENGTH + BRACES {
+        let prefix = self.prefix.as_bytes();
+        if self.buffer.capacity() < prefix.len() + LENGTH + BRACES {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
+        self.buffer.extend_from_slice(prefix);
         if self.is_tagged {
             for part in [b"{".as_slice(), &key[..TAG_LENGTH], b"}".as_slice(), &key[TAG_LENGTH..]] {
                 self.buffer.extend_from_slice(part);
@@ -71,12 +85,13 @@ impl Keys {
 /// The exclusive end of the range of `count` records that starts at `key`.
 #[cfg(any(test, feature = "etcd"))]
 pub(crate) fn range_end(key: &[u8], count: u64) -> Bytes {
-    let digits = key.strip_prefix(PREFIX).and_then(|digits| str::from_utf8(digits).ok());
+    let (prefix, name) = key.split_at(key.len() - LENGTH);
+    let digits = name.strip_prefix(PREFIX).and_then(|digits| str::from_utf8(digits).ok());
     let end = digits.and_then(|digits| digits.parse::<u64>().ok()?.checked_add(count));
     match end {
-        Some(end @ ..MAX_RECORDS) => Bytes::copy_from_slice(&format(end)),
+        Some(end @ ..MAX_RECORDS) => [prefix, &format(end)].concat().into(),
         // A colon sorts after all digits.
-        _ => Bytes::from_static(b"user:"),
+        _ => [prefix, b"user:"].concat().into(),
     }
 }
 
@@ -108,10 +123,23 @@ mod tests {
 
     #[test]
     fn a_thousand_records_share_a_tag() {
-        let mut keys = Keys::new(Placement::Tag);
+        let mut keys = Keys::new(Placement::Tag, KeyPrefix::default());
         let key = keys.key(1234);
         assert_eq!(key, "{user000000001}234");
         assert_eq!(keys.group(&key), "{user000000001}");
+    }
+
+    #[test]
+    fn a_prefix_comes_before_keys_groups_and_range_ends() {
+        let prefix = "app:".parse().unwrap();
+        let mut keys = Keys::new(Placement::Tag, prefix);
+        let key = keys.key(1234);
+        assert_eq!(key, "app:{user000000001}234");
+        assert_eq!(keys.group(&key), "app:{user000000001}");
+        assert_eq!(keys.common_start(), "app:{user");
+        let mut keys = Keys::new(Placement::Key, prefix);
+        assert_eq!(keys.counter(7), "app:incr000000000007");
+        assert_eq!(range_end(&keys.key(7), 3), "app:user000000000010");
     }
 
     #[test]

@@ -36,6 +36,13 @@ impl Random {
     }
 }
 
+/// The seed of a benchmark's run number `run`, from 0. With one seed for all, a run would find the
+/// keys of the one before it in the caches.
+pub(crate) fn seed_of_run(seed: u64, run: u64) -> u64 {
+    const FIRST_STREAM: u64 = 1 << 63;
+    if run == 0 { seed } else { Random::new(seed, FIRST_STREAM + run).next() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

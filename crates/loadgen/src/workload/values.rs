@@ -1,13 +1,13 @@
-//! Generates and validates values: incompressible random bytes, followed by a trailer that detects
-//! corruption regardless of the writer or its seed.
+//! Generates and validates values: random bytes, perhaps with runs of zeros, followed by a trailer
+//! that detects corruption regardless of the writer or its seed.
 //!
 //! The 16-byte trailer holds a random number, the CRC-32 of the key and all preceding bytes, and a
 //! magic marker. Values too short for a trailer are checked only by length.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::workload::ValueSize;
 use crate::workload::random::Random;
+use crate::workload::{Compressibility, ValueSize};
 
 /// Values are copied from a pool generated once, at a random offset below this.
 const SPREAD: u64 = 1024 * 1024;
@@ -21,6 +21,8 @@ pub(crate) const TRAILER: usize = NUMBER + 4 + MARK.len();
 #[derive(Debug, Clone)]
 pub(crate) struct Values {
     pool: Bytes,
+    /// For values without a trailer, which are recognised by their random bytes.
+    incompressible_pool: Bytes,
     sizes: ValueSize,
 }
 
@@ -41,17 +43,17 @@ pub(crate) enum Finding {
 }
 
 impl Values {
-    pub(crate) fn new(sizes: ValueSize, seed: u64) -> Values {
-        let mut pool = vec![0; SPREAD as usize + sizes.longest];
-        Random::new(seed, u64::MAX).fill(&mut pool);
-        Values { pool: pool.into(), sizes }
+    pub(crate) fn new(sizes: ValueSize, compressibility: Compressibility) -> Values {
+        let mut pool = random_pool(sizes.longest);
+        compressibility.apply(&mut pool);
+        Values { pool: pool.into(), incompressible_pool: random_pool(TRAILER).into(), sizes }
     }
 
     /// A new value for a key.
     pub(crate) fn draw(&self, key: &[u8], random: &mut Random) -> Bytes {
         let (start, length) = (random.below(SPREAD) as usize, self.sizes.draw(random));
         if length < TRAILER {
-            return self.pool.slice(start..start + length);
+            return self.incompressible_pool.slice(start..start + length);
         }
         let mut value = BytesMut::with_capacity(length);
         value.put_slice(&self.pool[start..start + length - TRAILER]);
@@ -80,14 +82,20 @@ impl Values {
     }
 }
 
+/// The same bytes for every seed, so that each generator recognises the short values of all others.
+fn random_pool(longest: usize) -> Vec<u8> {
+    let mut pool = vec![0; SPREAD as usize + longest];
+    Random::new(1, u64::MAX).fill(&mut pool);
+    pool
+}
+
 /// Whether a generator has written `value`. One that is too short for a trailer is searched in the
-/// pool of `seed`, which takes milliseconds.
-pub(crate) fn is_generated(value: &[u8], seed: u64) -> bool {
+/// pool, which takes milliseconds.
+pub(crate) fn is_generated(value: &[u8]) -> bool {
     if value.len() >= TRAILER {
         return value.ends_with(MARK);
     }
-    let values = Values::new(ValueSize { shortest: 0, longest: TRAILER }, seed);
-    value.is_empty() || values.pool.windows(value.len()).any(|window| window == value)
+    value.is_empty() || random_pool(TRAILER).windows(value.len()).any(|window| window == value)
 }
 
 /// A JSON string that identifies a value: its random number or, if it has no trailer, a checksum.
@@ -114,15 +122,37 @@ mod tests {
     use super::*;
 
     /// Values that all have this length.
-    fn values(length: usize, seed: u64) -> Values {
-        Values::new(ValueSize { shortest: length, longest: length }, seed)
+    fn values(length: usize) -> Values {
+        Values::new(ValueSize::range(length, length), Compressibility::default())
+    }
+
+    #[test]
+    fn values_compress_by_the_chosen_share() {
+        use std::io::Write as _;
+
+        for percent in [0, 50, 90] {
+            let made = Values::new("64KiB".parse().unwrap(), Compressibility { percent });
+            let value = made.draw(b"k", &mut Random::new(1, 0));
+            assert_eq!(made.check(b"k", &value), Finding::Intact);
+            let mut packer = flate2::write::ZlibEncoder::new(Vec::new(), Default::default());
+            packer.write_all(&value).unwrap();
+            let left = packer.finish().unwrap().len() * 100 / value.len();
+            assert!(left.abs_diff(usize::from(100 - percent)) <= 6, "{percent}% leaves {left}%");
+        }
+    }
+
+    #[test]
+    fn short_values_of_any_seed_are_recognised() {
+        let made = Values::new("8".parse().unwrap(), "90%".parse().unwrap());
+        assert!(is_generated(&made.draw(b"k", &mut Random::new(77, 0))));
+        assert!(!is_generated(b"Lovelace") && !is_generated(&[0; 8]));
     }
 
     #[test]
     fn values_have_their_length_and_differ() {
         let mut random = Random::new(1, 0);
         for length in [0, 1, 15, 16, 100, 2 * SPREAD as usize] {
-            let made = values(length, 1);
+            let made = values(length);
             let (a, b) = (made.draw(b"k", &mut random), made.draw(b"k", &mut random));
             assert_eq!((a.len(), b.len()), (length, length));
             assert!(length < 15 || a != b);
@@ -132,7 +162,7 @@ mod tests {
 
     #[test]
     fn no_byte_is_much_more_frequent_than_others() {
-        let made = values(256 * 1024, 3);
+        let made = values(256 * 1024);
         let mut counts = [0u32; 256];
         let value = made.draw(b"k", &mut Random::new(1, 0));
         value.iter().for_each(|&byte| counts[byte as usize] += 1);
@@ -141,7 +171,7 @@ mod tests {
 
     #[test]
     fn corruption_and_values_of_other_keys_are_detected() {
-        let made = values(100, 1);
+        let made = values(100);
         let value = made.draw(b"user1", &mut Random::new(1, 0));
         assert_eq!(made.check(b"user2", &value), Finding::Corrupt);
         for byte in 0..100 {
@@ -156,7 +186,7 @@ mod tests {
     #[test]
     fn every_value_has_a_unique_identity() {
         let mut random = Random::new(1, 0);
-        let made = values(16, 1);
+        let made = values(16);
         let some: std::collections::BTreeSet<String> =
             (0..1000).map(|_| identity(&made.draw(b"k", &mut random))).collect();
         assert_eq!(some.len(), 1000);
@@ -166,7 +196,7 @@ mod tests {
 
     #[test]
     fn unexpected_sizes_are_distinguished_from_missing_checksums() {
-        let (short, long) = (values(50, 1), values(100, 2));
+        let (short, long) = (values(50), values(100));
         let value = short.draw(b"k", &mut Random::new(1, 0));
         assert_eq!(long.check(b"k", &value), Finding::OtherLength);
         assert_eq!(long.check(b"k", &[7; 100]), Finding::Unchecked);

@@ -27,7 +27,7 @@ struct Target {
 /// The arguments that offer `rustc` every library of the workspace, and all their dependencies.
 /// Libraries that are out of date are built first.
 pub(super) fn rustc_arguments(root: &Path) -> Result<Vec<String>> {
-    let mut build = ci::everything(root, "build");
+    let mut build = ci::everything(root, "build")?;
     // Selecting a test gives the libraries the features that they have in all tests.
     build.args(["--lib", "--test=processes", "--message-format=json-render-diagnostics"]);
     let messages = cargo::text(build.stderr(Stdio::inherit()))?;

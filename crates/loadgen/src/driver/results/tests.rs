@@ -34,6 +34,7 @@ fn measured(not_begun: u64) -> Measured {
     Measured {
         state: State::Done,
         begin,
+        date: SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000),
         time: Duration::from_secs(2),
         cpu: Duration::from_millis(10),
         stragglers: 0,
@@ -72,6 +73,8 @@ fn the_report_has_the_documented_fields() {
     }
     assert_eq!(report["config"]["connections"], "per-node");
     assert_eq!(report["open_loop"], Value::Null);
+    assert_eq!(report["date"], "2027-01-15T08:00:00Z");
+    assert_eq!(report["counts"]["update"], serde_json::json!({"ops": 500, "errors": 0}));
 }
 
 #[test]
@@ -138,4 +141,27 @@ fn node_events_are_reported_with_their_time() {
     let report = json(&options(""), &recorder(10, 0, 0), &measured);
     assert_eq!(report["events"][0], serde_json::json!({"at": 1.5, "node": "n2", "state": "down"}));
     assert_eq!(report["events"][1]["at"], 2.75);
+}
+
+#[test]
+fn a_note_blames_the_errors_if_they_explain_a_missed_rate() {
+    let notes = |failed, not_begun| {
+        let mut recorder = recorder(1700, 0, failed);
+        recorder.never_started(Operation::Read, not_begun, Duration::from_secs(1));
+        json(&options("1000"), &recorder, &measured(not_begun))["notes"].to_string()
+    };
+    let fast_errors = notes(260, 40);
+    assert!(fast_errors.contains("13% failed; the first error: refused"), "{fast_errors}");
+    assert!(!fast_errors.contains("more may help"), "{fast_errors}");
+    assert!(notes(1, 299).contains("more may help"), "{}", notes(1, 299));
+}
+
+#[test]
+fn a_password_is_left_out() {
+    let mut options = options("");
+    options.target.backend = Backend::Redis;
+    options.target.endpoints = vec!["ada:secret@n1:7403".into()];
+    let report = json(&options, &recorder(1, 0, 0), &measured(0));
+    assert_eq!(report["config"]["endpoints"], serde_json::json!(["n1:7403"]));
+    assert!(!report.to_string().contains("secret"));
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::coverage::Coverage;
 use crate::report::schema::Outage;
 use crate::stats::latencies::Latencies;
 use crate::stats::rounded;
@@ -96,18 +97,11 @@ impl Sum {
         mut self,
         logs: usize,
         throughput: f64,
-        longest: Duration,
+        coverage: &Coverage,
     ) -> (Vec<Second>, Value) {
         self.close(0);
         let last = self.closed.last().map_or(0, |second| second.at);
-        let (mut outage, mut from) = (Outage::default(), 0);
-        let successes = self.closed.iter().filter(|it| it.throughput > 0).map(|it| it.at);
-        for at in successes.chain([last + 1]) {
-            if (at - 1 - from) as f64 > outage.seconds {
-                outage = Outage { from: from as f64, seconds: (at - 1 - from) as f64 };
-            }
-            from = at;
-        }
+        let outage = self.longest_outage(last, coverage);
         let mut all = Latencies::new();
         self.kinds.values().for_each(|latencies| all.add(latencies));
         let by_kind: BTreeMap<_, _> =
@@ -120,12 +114,13 @@ impl Sum {
             "ops": all.count(),
             "errors": all.failed(),
             "error_share": rounded(share(all.failed(), all.count() + all.failed()), 6),
-            "seconds": rounded(longest.as_secs_f64(), 3),
+            "seconds": rounded(coverage.total().as_secs_f64(), 3),
             "throughput": rounded(throughput, 1),
             // With a resolution of one second.
             "longest_without_success": outage,
             "latency_us": by_kind,
             "overall_latency_us": all.percentiles(),
+            "percentile_curve": all.curve(),
         });
         if last > FILLED_SECONDS {
             return (self.closed, rest);
@@ -133,6 +128,28 @@ impl Sum {
         let mut filled: Vec<_> = (1..=last).map(|at| Second { at, ..Second::default() }).collect();
         self.closed.iter().for_each(|second| filled[second.at as usize - 1] = *second);
         (filled, rest)
+    }
+
+    /// The longest time without a success, up to the second `last`. A time in which no generator
+    /// ran is no outage.
+    fn longest_outage(&self, last: u64, coverage: &Coverage) -> Outage {
+        let since_begin = |at: Duration| at.saturating_sub(self.begin).as_secs_f64();
+        let mut longest = Outage::default();
+        let mut previous = 0;
+        let successes = self.closed.iter().filter(|second| second.throughput > 0);
+        for at in successes.map(|second| second.at).chain([last + 1]) {
+            if at > previous + 1 {
+                for period in &coverage.periods {
+                    let from = since_begin(period.start).max(previous as f64).round();
+                    let to = since_begin(period.end).min((at - 1) as f64).round();
+                    if to - from > longest.seconds {
+                        longest = Outage { from, seconds: to - from };
+                    }
+                }
+            }
+            previous = at;
+        }
+        longest
     }
 }
 
@@ -151,7 +168,9 @@ mod tests {
     }
 
     fn report(seconds: &[(u64, u64)]) -> (Vec<u64>, Value) {
-        let (intervals, rest) = sum(seconds).unwrap().finish(2, 0.0, Duration::ZERO);
+        let period = Duration::from_secs(1000)..Duration::from_secs(2000);
+        let coverage = Coverage::new(vec![period; 2]);
+        let (intervals, rest) = sum(seconds).unwrap().finish(2, 0.0, &coverage);
         (intervals.iter().map(|second| second.throughput).collect(), rest)
     }
 

@@ -1,4 +1,4 @@
-//! Renders one time-series chart as SVG.
+//! Renders one line chart as SVG.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use crate::report::faults::Fault;
 const WIDTH: f64 = 960.0;
 const HEIGHT: f64 = 200.0;
 const LEFT: f64 = 72.0;
-const RIGHT: f64 = 12.0;
+const RIGHT: f64 = 28.0;
 const TOP: f64 = 14.0;
 const BOTTOM: f64 = 22.0;
 /// The approximate width of a character.
@@ -17,7 +17,9 @@ const LETTER: f64 = 6.5;
 /// The contents of a chart.
 pub(crate) struct Chart<'a> {
     pub(crate) title: &'a str,
-    pub(crate) time: Axis,
+    pub(crate) horizontal: Axis,
+    /// Formats the labels of the horizontal axis.
+    pub(crate) label: fn(f64) -> String,
     pub(crate) values: Axis,
     /// Formats the labels of the value axis.
     pub(crate) show: fn(f64) -> String,
@@ -53,12 +55,12 @@ impl Chart<'_> {
                 ),
             );
         }
-        for time in self.time.ticks() {
-            let x = self.x(time);
+        for tick in self.horizontal.ticks() {
+            let (x, label) = (self.x(tick), (self.label)(tick));
             put(
                 &mut svg,
                 format_args!(
-                    "<text class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{time} s</text>\n",
+                    "<text class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{label}</text>\n",
                     HEIGHT - 5.0
                 ),
             );
@@ -115,7 +117,7 @@ impl Chart<'_> {
     }
 
     fn x(&self, at: f64) -> f64 {
-        LEFT + self.time.position(at) * (WIDTH - LEFT - RIGHT)
+        LEFT + self.horizontal.position(at) * (WIDTH - LEFT - RIGHT)
     }
 
     fn y(&self, value: f64) -> f64 {
@@ -148,14 +150,15 @@ mod tests {
         };
         let chart = Chart {
             title: "a < b",
-            time: Axis::Linear { end: 10.0 },
+            horizontal: Axis::Linear { end: 10.0 },
+            label: |value| value.to_string(),
             values: Axis::Linear { end: 10.0 },
             show: |value| value.to_string(),
             lines: vec![line],
             faults: &[fault("n2", 5.0), fault("n3", 5.1)],
         };
         let svg = chart.svg();
-        assert!(svg.contains("d=\"M72.0 178.0h0.1L510.0 14.0M948.0 96.0h0.1\""), "{svg}");
+        assert!(svg.contains("d=\"M72.0 178.0h0.1L502.0 14.0M932.0 96.0h0.1\""), "{svg}");
         assert!(svg.contains("a &lt; b") && svg.contains(">n2 down</text>"), "{svg}");
         assert!(svg.contains(">n3 down</title>") && !svg.contains(">n3 down</text>"), "{svg}");
     }

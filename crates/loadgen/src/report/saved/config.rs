@@ -11,20 +11,24 @@ pub(super) struct Config {
     pub(super) value_sizes: Option<String>,
     keyspace: Option<String>,
     distribution: Option<String>,
+    skew: Option<f64>,
+    compressible_percent: Option<u8>,
+    consumers: Option<u64>,
     connections: Option<Connections>,
     read_level: Option<String>,
     write_level: Option<String>,
-    ramp: Option<[u64; 2]>,
+    pub(super) ramp: Option<[u64; 2]>,
     timeout_s: Option<f64>,
     strict: Option<bool>,
     sloppy: Option<bool>,
     retries: Option<bool>,
     retry_indeterminate: Option<bool>,
+    speculate_s: Option<f64>,
 }
 
 impl Config {
     /// The name and value of each option.
-    pub(super) fn options(&self) -> [(&'static str, Option<String>); 11] {
+    pub(super) fn options(&self) -> [(&'static str, Option<String>); 15] {
         // For levels and ramps null means the default, unless the report has no options at all.
         let or = |value: Option<String>, default: &str| {
             self.keyspace.as_ref().map(|_| value.unwrap_or_else(|| default.into()))
@@ -33,6 +37,9 @@ impl Config {
         [
             ("keyspace", self.keyspace.clone()),
             ("distribution", self.distribution.clone()),
+            ("skew", self.skew.map(|skew| skew.to_string())),
+            ("--compressible", self.compressible_percent.map(|percent| format!("{percent}%"))),
+            ("consumers", self.consumers.map(|consumers| consumers.to_string())),
             ("connections", self.connections.clone().map(|connections| connections.0)),
             ("read level", or(self.read_level.clone(), "default")),
             ("write level", or(self.write_level.clone(), "default")),
@@ -42,6 +49,7 @@ impl Config {
             ("--sloppy", switch(self.sloppy)),
             ("retries", switch(self.retries)),
             ("--retry", switch(self.retry_indeterminate)),
+            ("--speculate", or(self.speculate_s.map(|seconds| format!("{seconds} s")), "off")),
         ]
     }
 }

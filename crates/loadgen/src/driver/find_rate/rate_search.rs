@@ -12,11 +12,23 @@ pub(crate) struct RateSearch {
     first: u64,
     good: Option<u64>,
     bad: Option<u64>,
+    /// Whether the last trial was the first failure at its rate.
+    is_repeating: bool,
+}
+
+/// What a trial has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Holds,
+    /// The trial has failed, and its rate is tried again. A single stall would otherwise cap the
+    /// whole search.
+    Repeat,
+    TooFast,
 }
 
 impl RateSearch {
     pub(crate) fn new(first: u64) -> RateSearch {
-        RateSearch { first: first.max(MIN_FIRST_RATE), good: None, bad: None }
+        RateSearch { first: first.max(MIN_FIRST_RATE), good: None, bad: None, is_repeating: false }
     }
 
     /// The next rate to try, or `None` when the search is over.
@@ -34,9 +46,18 @@ impl RateSearch {
         }
     }
 
-    pub(crate) fn tried(&mut self, rate: u64, holds: bool) {
-        let side = if holds { &mut self.good } else { &mut self.bad };
-        *side = Some(rate);
+    pub(crate) fn tried(&mut self, rate: u64, holds: bool) -> Verdict {
+        let was_repeating = std::mem::take(&mut self.is_repeating);
+        if holds {
+            self.good = Some(rate);
+            Verdict::Holds
+        } else if was_repeating {
+            self.bad = Some(rate);
+            Verdict::TooFast
+        } else {
+            self.is_repeating = true;
+            Verdict::Repeat
+        }
     }
 
     /// The highest rate at which the condition held.
@@ -50,13 +71,14 @@ mod tests {
     use super::*;
 
     /// Runs a search in which all rates up to `limit` pass. Returns the result and the number of
-    /// trials.
+    /// rates that were tried.
     fn search(first: u64, limit: u64) -> (Option<u64>, usize) {
         let mut search = RateSearch::new(first);
         let mut tries = 0;
         while let Some(rate) = search.next() {
-            search.tried(rate, rate <= limit);
-            tries += 1;
+            if search.tried(rate, rate <= limit) != Verdict::Repeat {
+                tries += 1;
+            }
         }
         (search.best(), tries)
     }
@@ -83,6 +105,19 @@ mod tests {
             search.tried(rate, (4..=800).contains(&rate));
         }
         assert_eq!(search.best(), Some(800));
+    }
+
+    #[test]
+    fn one_noisy_trial_does_not_change_the_result() {
+        for noisy in 0..3 {
+            let mut disturbed = RateSearch::new(1000);
+            let mut trial = 0;
+            while let Some(rate) = disturbed.next() {
+                disturbed.tried(rate, rate <= 5000 && trial != noisy);
+                trial += 1;
+            }
+            assert_eq!(disturbed.best(), search(1000, 5000).0, "trial {noisy}");
+        }
     }
 
     #[test]
