@@ -1,6 +1,8 @@
 //! Limits on memory, file descriptors, request sizes and load, and malformed input.
 
 pub(crate) mod descriptors;
+#[cfg(feature = "slow")]
+mod full_ports;
 mod hostile;
 mod limits;
 #[cfg(feature = "slow")]

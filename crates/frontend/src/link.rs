@@ -26,8 +26,6 @@ struct Exchange {
     queued: Vec<Submission>,
     /// Indexed by the ids of the requests.
     awaited: Slab<Awaited>,
-    /// The weight of the replies that the session still counts as unread.
-    taken_bytes: usize,
     /// The latest failure among the replies that have arrived since the last submission.
     failure: Option<Outcome>,
 }
@@ -106,16 +104,12 @@ impl Link {
     pub fn submit(&self, session: &mut dyn Session) -> bool {
         let mut exchange = lock(&self.exchange);
         exchange.failure = None;
-        let taken_bytes = std::mem::take(&mut exchange.taken_bytes);
         let mut queued = Vec::new();
         if !exchange.queued.is_empty() {
             queued = std::mem::take(&mut exchange.queued);
         }
         // The session may call the sink, which takes the same lock.
         drop(exchange);
-        if taken_bytes > 0 {
-            session.mark_sent(taken_bytes);
-        }
         if queued.is_empty() {
             return false;
         }
@@ -130,7 +124,6 @@ impl ReplySink for Sink {
     fn send(&mut self, reply: Reply) {
         let id = reply.id as usize;
         let exchange = &mut *lock(&self.0.exchange);
-        exchange.taken_bytes += reply.weight;
         let Awaited::Pending { waker, permit_bytes } = &mut exchange.awaited[id] else {
             exchange.awaited.remove(id);
             return self.wake();
@@ -153,6 +146,10 @@ impl ReplySink for Sink {
 
     fn wake(&self) {
         self.0.connection.wake();
+    }
+
+    fn has_account(&self) -> bool {
+        true
     }
 }
 

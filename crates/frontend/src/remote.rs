@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -30,6 +30,7 @@ struct State {
     is_authenticated: AtomicBool,
     labels: Mutex<Labels>,
     requests: AtomicU64,
+    unread_bytes: AtomicUsize,
     is_disconnect_logged: AtomicBool,
     /// Dropping the sender closes the connection.
     open: Mutex<Option<oneshot::Sender<()>>>,
@@ -76,6 +77,7 @@ impl Remote {
             is_authenticated,
             labels: Mutex::default(),
             requests: AtomicU64::new(0),
+            unread_bytes: AtomicUsize::new(0),
             is_disconnect_logged: AtomicBool::new(false),
             open,
         }));
@@ -137,6 +139,15 @@ impl Remote {
     #[inline]
     pub fn requests(&self) -> u64 {
         self.0.requests.load(Ordering::Relaxed)
+    }
+
+    /// The total of its [downloads](crate::memory::Download).
+    pub fn unread_bytes(&self) -> usize {
+        self.0.unread_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn unread(&self) -> &AtomicUsize {
+        &self.0.unread_bytes
     }
 
     /// [Closes](Self::close) a client's connection, and logs why.

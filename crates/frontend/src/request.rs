@@ -172,7 +172,7 @@ pub struct Reply {
     pub partitions: u32,
     /// The placement that a scan's partition refers to.
     pub placement: Placement,
-    /// The approximate size, which counts against the thread's memory until it is marked as sent.
+    /// The approximate size, which counts against the node's memory until it is marked as sent.
     pub weight: usize,
 }
 
@@ -183,4 +183,10 @@ pub trait ReplySink {
 
     /// The session may have to end: the node is shutting down, or the client has lost its access.
     fn wake(&self);
+
+    /// Whether the sink counts its replies in an [account](crate::memory::Account). The node then
+    /// does not, and they need not be marked as sent.
+    fn has_account(&self) -> bool {
+        false
+    }
 }

@@ -24,6 +24,16 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {
     fn detach(&mut self);
 }
 
+/// Reads at most `bytes`, even if `buf` has room for more.
+pub fn poll_read_at_most(
+    socket: &mut Socket,
+    cx: &mut Context<'_>,
+    buf: &mut ReadBuf<'_>,
+    bytes: usize,
+) -> Poll<io::Result<()>> {
+    Pin::new(&mut tokio::io::AsyncReadExt::take(socket, bytes as u64)).poll_read(cx, buf)
+}
+
 /// A TCP socket that can move to another runtime while TLS is layered on it.
 #[derive(Debug)]
 pub enum Movable {

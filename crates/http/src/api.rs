@@ -10,15 +10,15 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 use http_body::Body as _;
 use kvorum_frontend::arrival::SharedBacklog;
+use kvorum_frontend::memory::{Allowance, Charge, Download, Share};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Bearer, Host, Http2Guest, HttpBody, Principal, lock};
 
-use crate::downloads::Downloads;
 use crate::endpoints::call::Call;
 use crate::endpoints::{batch, keys, pages, transaction, watch};
 use crate::error::{ApiError, Code};
 use crate::openapi;
-use crate::request::body::{BodyLimit, Uploads, discard};
+use crate::request::body::{self, BodyLimit, discard};
 use crate::request::browser::BrowserGuard;
 use crate::request::parameters::Parameters;
 use crate::request::write_id::WriteId;
@@ -27,12 +27,14 @@ use crate::routes::{self, Content, Endpoint, ROOT};
 
 /// The most headers of a request in HTTP/1.1.
 pub(crate) const MAX_HEADERS: usize = 100;
+/// The memory of a request in HTTP/2, without its headers and bodies. In HTTP/1.1, the charge of
+/// its connection covers that.
+const STREAM_BYTES: usize = 12 << 10;
 
 pub(crate) struct Api {
     pub(crate) host: Arc<dyn Host>,
     browsers: BrowserGuard,
-    uploads: Uploads,
-    downloads: Arc<Downloads>,
+    pub(crate) allowance: Arc<Allowance>,
 }
 
 /// The client at the other end of a connection.
@@ -93,10 +95,8 @@ impl Caller {
 
 impl Api {
     pub(crate) fn new(host: Arc<dyn Host>, browsers: BrowserGuard) -> Self {
-        let facts = host.facts();
-        let uploads = Uploads::new(facts.memory_budget, &facts.allowance);
-        let downloads = Downloads::new(facts.memory_budget, &facts.allowance);
-        Self { host, browsers, uploads, downloads }
+        let allowance = Arc::clone(&host.facts().allowance);
+        Self { host, browsers, allowance }
     }
 
     pub(crate) async fn answer(
@@ -106,7 +106,7 @@ impl Api {
     ) -> Response<HttpBody> {
         let (head, mut body) = request.into_parts();
         let answer = match self.dispatch(&head, &mut body, caller).await {
-            Ok(answer) => answer.counted(&self.downloads, &caller.remote),
+            Ok(answer) => answer.counted(&self.allowance, &caller.remote),
             Err(error) if let Some(events) = watch::passing_failure(&head, &error) => events,
             Err(error) if body.is_end_stream() => error.into(),
             // The next request would be behind the rest of this one.
@@ -152,7 +152,7 @@ impl Api {
             Content::Json(_) => BodyLimit::Json,
             Content::None | Content::Events | Content::Text => BodyLimit::None,
         };
-        let upload = match self.uploads.read(body, limit).await {
+        let upload = match body::read(body, head.version, limit, &self.allowance).await {
             // The limit of a keyspace that the client cannot write is not its real mistake.
             Err(error) if *error.code == Code::TOO_LARGE && route.body == Content::Value => {
                 return Err(self
@@ -174,7 +174,7 @@ impl Api {
             parameters,
             upload.bytes.clone(),
             arrived,
-            self.downloads.start(),
+            Download::new(&self.allowance, caller.remote.clone()),
         )?;
 
         // The large futures are boxed, so that a get or put need not move their bytes.
@@ -232,6 +232,18 @@ impl Http2Guest for Api {
         remote: Remote,
         backlog: SharedBacklog,
     ) -> BoxFuture<'static, Response<HttpBody>> {
-        Box::pin(async move { self.answer(request, &Caller::new(remote, backlog)).await })
+        let headers = request.headers().values().map(HeaderValue::len).sum::<usize>();
+        let url = request.uri().path_and_query().map_or(0, |url| url.as_str().len());
+        let bytes = STREAM_BYTES + 2 * (headers + url);
+        let Some(charge) = Charge::try_new(&self.allowance, bytes, Share::ThreeQuarters) else {
+            let why = "too many requests are in flight for the node's --memory; try again, or use \
+                       another node";
+            let refusal = Answer::from(ApiError::new(&Code::OVERLOADED, why));
+            return Box::pin(std::future::ready(refusal.into_response()));
+        };
+        Box::pin(async move {
+            let _charge = charge;
+            self.answer(request, &Caller::new(remote, backlog)).await
+        })
     }
 }

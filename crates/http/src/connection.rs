@@ -15,7 +15,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kvorum_frontend::arrival::SharedBacklog;
-use kvorum_frontend::socket::Socket;
+use kvorum_frontend::memory::{Allowance, ConnectionCharge};
+use kvorum_frontend::socket::{Socket, poll_read_at_most};
 use kvorum_frontend::{Accepted, lock};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::time::{Sleep, sleep, timeout};
@@ -35,47 +36,84 @@ const LINGER: Duration = Duration::from_secs(2);
 const URL_TOO_LONG: &[u8] =
     b"HTTP/1.1 414 URI Too Long\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
-/// The length so far of the request line that is being read.
+const NO_MEMORY: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\n\
+    content-length: 0\r\nconnection: close\r\n\r\n";
+/// The most that is read at a time. After each larger read, Hyper would double its buffer, and keep
+/// it for as long as the connection lasts.
+const READ_BYTES: usize = (16 << 10) - 1;
+
+/// What has arrived of the head that is being read.
 #[derive(Default)]
-struct RequestLine(Mutex<Option<usize>>);
+struct Head(Mutex<HeadState>);
 
-impl RequestLine {
+#[derive(Default)]
+struct HeadState {
+    /// Its length, and that of its request line while this is incomplete.
+    bytes: Option<usize>,
+    line_bytes: Option<usize>,
+    /// The buffer that a large head has made the connection keep.
+    buffer: Option<ConnectionCharge>,
+    /// The response that ends the connection.
+    refusal: Option<&'static [u8]>,
+}
+
+impl Head {
     fn begin(&self) {
-        *lock(&self.0) = Some(0);
+        let mut state = lock(&self.0);
+        state.bytes = Some(0);
+        state.line_bytes = Some(0);
     }
 
-    fn end(&self) {
-        *lock(&self.0) = None;
+    /// Returns the refusal, if there is one.
+    fn end(&self) -> Option<&'static [u8]> {
+        let mut state = lock(&self.0);
+        state.bytes = None;
+        state.line_bytes = None;
+        state.refusal.take()
     }
 
-    fn add(&self, input: &[u8]) {
-        let mut length = lock(&self.0);
-        let Some(before) = *length else { return };
-        let end = input.iter().position(|byte| *byte == b'\n');
-        let total = before + end.unwrap_or(input.len());
-        *length = if end.is_some() && total < MAX_HEAD_BYTES { None } else { Some(total) };
-    }
-
-    fn is_too_long(&self) -> bool {
-        *lock(&self.0) >= Some(MAX_HEAD_BYTES)
+    /// Returns whether the connection may go on.
+    fn add(&self, input: &[u8], allowance: &Arc<Allowance>) -> bool {
+        let state = &mut *lock(&self.0);
+        if let Some(before) = state.line_bytes {
+            let end = input.iter().position(|byte| *byte == b'\n');
+            let total = before + end.unwrap_or(input.len());
+            state.line_bytes = end.is_none().then_some(total);
+            if total >= MAX_HEAD_BYTES {
+                state.refusal = Some(URL_TOO_LONG);
+            }
+        }
+        state.bytes = state.bytes.map(|before| before + input.len());
+        if state.bytes > Some(READ_BYTES) && state.buffer.is_none() {
+            let buffer = state.buffer.insert(ConnectionCharge::new(allowance, 2 * MAX_HEAD_BYTES));
+            if !buffer.fits() {
+                state.refusal = Some(NO_MEMORY);
+            }
+        }
+        state.refusal.is_none()
     }
 }
 
 pub(crate) async fn serve(api: Arc<Api>, accepted: Accepted) {
     let backlog = SharedBacklog::new(accepted.backlog);
     let caller = Caller::new(accepted.remote, backlog.clone());
-    let line = RequestLine::default();
-    line.begin();
-    let socket = accepted.socket;
-    let mut stream = Stream { socket, backlog, caller: &caller, line: &line, write_timer: None };
+    let head = Head::default();
+    head.begin();
+    let mut stream = Stream {
+        socket: accepted.socket,
+        backlog,
+        caller: &caller,
+        head: &head,
+        allowance: &api.allowance,
+        write_timer: None,
+    };
     answer_requests(&api, &mut stream).await;
 
     // Closing with unread input would reset the connection, and discard the last response.
     let linger = async {
-        if line.is_too_long() {
-            stream.write_all(URL_TOO_LONG).await?;
+        if let Some(refusal) = head.end() {
+            stream.write_all(refusal).await?;
         }
-        line.end();
         stream.shutdown().await?;
         if !api.host.is_draining() {
             tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
@@ -87,15 +125,15 @@ pub(crate) async fn serve(api: Arc<Api>, accepted: Accepted) {
 
 /// Returns when the client has left or has broken the protocol, or the node stops.
 async fn answer_requests(api: &Api, stream: &mut Stream<'_>) {
-    let Stream { caller, line, .. } = *stream;
+    let Stream { caller, head, .. } = *stream;
     let service = service_fn(|request: Request<Incoming>| {
-        line.end();
+        head.end();
         let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
         async move {
             let response = api.answer(request, caller).await;
             // A response closes the connection if the rest of its request is still to come.
             if !response.headers().contains_key(CONNECTION) {
-                line.begin();
+                head.begin();
             }
             Ok::<_, Infallible>(response)
         }
@@ -127,7 +165,8 @@ struct Stream<'a> {
     socket: Socket,
     backlog: SharedBacklog,
     caller: &'a Caller,
-    line: &'a RequestLine,
+    head: &'a Head,
+    allowance: &'a Arc<Allowance>,
     /// Runs while a write makes no progress.
     write_timer: Option<Pin<Box<Sleep>>>,
 }
@@ -155,15 +194,14 @@ impl AsyncRead for Stream<'_> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let polled = Pin::new(&mut self.socket).poll_read(cx, buf);
+        let polled = poll_read_at_most(&mut self.socket, cx, buf, READ_BYTES);
         let mut backlog = self.backlog.lock();
         backlog.record_read(None, || buf.filled().len() - before);
         backlog.check_drained(|| !self.socket.has_unread_bytes());
         if backlog.delayed_since().is_some() && self.socket.is_closed_by_peer() {
             self.caller.note_left_during_stall();
         }
-        self.line.add(&buf.filled()[before..]);
-        if self.line.is_too_long() {
+        if !self.head.add(&buf.filled()[before..], self.allowance) {
             return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
         }
         polled

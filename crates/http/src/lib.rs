@@ -3,7 +3,6 @@
 
 mod api;
 mod connection;
-mod downloads;
 mod endpoints;
 mod error;
 mod openapi;

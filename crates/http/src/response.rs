@@ -13,16 +13,17 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use kvorum_frontend::HttpBody;
+use kvorum_frontend::memory::{Allowance, Download};
 use kvorum_frontend::remote::Remote;
 use serde::Serialize;
-
-use crate::downloads::Downloads;
 
 pub(crate) const BYTES: &str = "application/octet-stream";
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const EVENTS: &str = "text/event-stream";
 pub(crate) const TEXT: &str = "text/plain";
 const NO_STORE: &str = "no-store";
+/// A whole body of up to this size is covered by the charge of its connection or stream.
+const UNCOUNTED_BYTES: usize = 1 << 10;
 
 /// No content type comes from a client. With these, a browser does not guess one, runs nothing if
 /// it shows the body anyway, and lets no other site embed it. No proxy may serve a stale copy.
@@ -95,10 +96,18 @@ impl Answer {
     }
 
     /// Counts the body until it is sent.
-    pub(crate) fn counted(mut self, downloads: &Arc<Downloads>, remote: &Remote) -> Self {
-        if let Payload::Whole(body) = self.payload {
-            self.payload = Payload::Whole(downloads.hold(body, remote));
-        }
+    pub(crate) fn counted(mut self, allowance: &Arc<Allowance>, remote: &Remote) -> Self {
+        self.payload = match self.payload {
+            Payload::Whole(body) if body.len() > UNCOUNTED_BYTES => {
+                Payload::Whole(Download::hold(allowance, remote, body))
+            }
+            Payload::Stream(chunks) => {
+                let (allowance, remote) = (Arc::clone(allowance), remote.clone());
+                let hold = move |chunk| Download::hold(&allowance, &remote, chunk);
+                Payload::Stream(chunks.map(hold).boxed())
+            }
+            other => other,
+        };
         self
     }
 

@@ -180,7 +180,7 @@ impl Connection {
         styles: &mut Vec<Style>,
     ) -> Option<Request> {
         let is_logged_in = matches!(self.login, Login::Done(_));
-        let mut max_bytes = self.port.host.facts().allowance.limits.value;
+        let mut max_bytes = self.port.host.facts().allowance.current_limits().value;
         if !is_logged_in && !self.port.host.accepts_without_token(&self.remote) {
             max_bytes = MAX_UNAUTHENTICATED_BYTES;
         }

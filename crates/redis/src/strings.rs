@@ -89,7 +89,7 @@ fn mget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 fn append(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = stored::length(slot)?.unwrap_or(0);
     let length = offset + args[2].len();
-    stored::patch(slot, length, &[Patch { offset, bytes: &args[2] }])?;
+    stored::patch(slot, length, &[Patch { offset, bytes: args[2].clone() }])?;
     Ok(Reply::count(length))
 }
 
@@ -129,7 +129,7 @@ fn setrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if end > REDIS_MAX_BYTES {
         return Err(Error::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
     }
-    stored::patch(slot, end as usize, &[Patch { offset: offset as usize, bytes: part }])?;
+    stored::patch(slot, end as usize, &[Patch { offset: offset as usize, bytes: part.clone() }])?;
     Ok(Reply::count(old_length.max(end as usize)))
 }
 

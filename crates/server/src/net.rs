@@ -3,6 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod arrivals;
 pub(crate) mod certificate;
+pub(crate) mod grpc_messages;
 pub(crate) mod handshake;
 pub(crate) mod input;
 pub(crate) mod meter;

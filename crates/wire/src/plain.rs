@@ -45,7 +45,7 @@ use tonic::codegen::{Service, StdError};
 use tonic::metadata::MetadataMap;
 use tonic::{Response, Status};
 
-pub use incoming::Incoming;
+pub use incoming::{Incoming, Need};
 use outgoing::Outgoing;
 use shared::Shared;
 

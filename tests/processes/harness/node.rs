@@ -338,6 +338,15 @@ impl Node {
         line.rsplit(' ').next()?.parse().ok()
     }
 
+    /// The most resident memory so far. The code that an unoptimised program has on top of an
+    /// optimised one's is not counted.
+    #[cfg(feature = "slow")]
+    pub(crate) fn peak_mib(&self) -> u64 {
+        const CODE_MIB: u64 = 20;
+        let mib = |counter| self.process.as_ref().unwrap().memory(counter) >> 20;
+        mib("VmHWM") - mib("RssFile").saturating_sub(CODE_MIB)
+    }
+
     pub(crate) fn process(&mut self) -> &mut Process {
         self.process.as_mut().expect("the node should be running")
     }

@@ -7,8 +7,6 @@ use super::pipelines::ready;
 use crate::harness::{Cluster, Node, raise_file_limit, wait_for};
 
 const BUDGET_MIB: u64 = 128;
-/// The resident code of an optimised node. What an unoptimised one has on top is not counted.
-const CODE_MIB: u64 = 20;
 const PAGES: usize = 60;
 const TOO_LARGE: &str = "--memory";
 
@@ -54,11 +52,6 @@ fn first_error(reply: &Value) -> Option<&Value> {
     }
 }
 
-fn peak_mib(node: &Node) -> u64 {
-    let mib = |counter| node.process.as_ref().unwrap().memory(counter) >> 20;
-    mib("VmHWM") - mib("RssFile").saturating_sub(CODE_MIB)
-}
-
 /// Sends a pipeline from eight clients at once, each with its number in place of `@`.
 #[track_caller]
 fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
@@ -72,7 +65,7 @@ fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
         let running = Vec::from_iter(clients.iter().map(|client| scope.spawn(|| run(client))));
         running.into_iter().map(|client| client.join().unwrap()).collect()
     });
-    let peak = peak_mib(node);
+    let peak = node.peak_mib();
     println!("{peak} MiB after {:.40}", commands[commands.len() / 2]);
     for found in errors {
         match error {
@@ -134,14 +127,14 @@ mod acceptance {
                 assert_eq!(replies.iter().find_map(first_error), None);
             }
         }
-        let before = peak_mib(node);
+        let before = node.peak_mib();
         let mut connections = Vec::new();
         for _ in 0..9990 {
             let mut client = Raw::connect(&node.redis);
             assert_eq!(client.run("EXISTS none"), Value::Integer(0));
             connections.push(client);
         }
-        let peak = peak_mib(node);
+        let peak = node.peak_mib();
         println!("the peak has risen from {before} to {peak} MiB");
         assert!(peak <= BUDGET_MIB * 5 / 4);
     }
@@ -182,7 +175,7 @@ mod acceptance {
                     scope.spawn(|| run(node));
                 }
             });
-            let peaks = Vec::from_iter(cluster.nodes.iter().map(peak_mib));
+            let peaks = Vec::from_iter(cluster.nodes.iter().map(Node::peak_mib));
             println!("{peaks:?} MiB after {pipeline}");
             assert!(peaks.iter().all(|peak| *peak <= BUDGET_MIB * 5 / 4));
         }

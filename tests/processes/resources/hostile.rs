@@ -21,9 +21,6 @@ use crate::harness::{Cluster, assert_success, block_on, kvctl, raise_file_limit,
 
 /// The allowed growth of a node's peak memory under attack.
 const GROWTH: u64 = 64 << 20;
-/// The allowed growth for 64 greedy sessions. Each may fill its stream's flow-control windows in
-/// both directions, and together they may fill a shard's buffer for unread responses.
-const SESSIONS_GROWTH: u64 = 192 << 20;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A frame without content: SETTINGS of stream 0.
@@ -84,14 +81,10 @@ impl Victim {
     }
 
     fn assert_unharmed(&mut self, by: &str) {
-        self.assert_holds_less_than(GROWTH, by);
-    }
-
-    fn assert_holds_less_than(&mut self, bound: u64, by: &str) {
         self.assert_serves(by);
         let growth = self.peak().saturating_sub(self.memory_before);
         println!("{by}: peak memory grew by {} KiB", growth >> 10);
-        assert!(growth < bound, "{by}: peak memory grew by {} MiB", growth >> 20);
+        assert!(growth < GROWTH, "{by}: peak memory grew by {} MiB", growth >> 20);
     }
 }
 
@@ -332,11 +325,11 @@ fn sessions_that_never_read_use_bounded_memory() {
         }
         held
     });
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "sessions that never read");
+    victim.assert_unharmed("sessions that never read");
     // The bound must also hold after the sessions close.
     runtime.block_on(async { drop(held) });
     drop(runtime);
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "sessions that never read have ended");
+    victim.assert_unharmed("sessions that never read have ended");
 }
 
 /// Opens a raw TCP session.
@@ -377,7 +370,7 @@ fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
         stream.write_all(&asked).unwrap();
         held.push(stream);
     }
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "raw TCP sessions that never read");
+    victim.assert_unharmed("raw TCP sessions that never read");
 }
 
 #[cfg(feature = "slow")]
@@ -409,7 +402,7 @@ fn unread_batches_use_bounded_memory() {
         }
         calls
     });
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "unread batches");
+    victim.assert_unharmed("unread batches");
     runtime.block_on(async { drop(calls) });
     drop(runtime);
     wait_for("the node has dropped the connection and its requests", || {
@@ -422,7 +415,7 @@ fn unread_batches_use_bounded_memory() {
     block_on(async {
         let connection = channel(&address).await;
         let mut calls = tokio::task::JoinSet::new();
-        for _ in 0..6 {
+        for _ in 0..2 {
             let (mut kv, gets) = (KvClient::new(connection.clone()), gets.clone());
             calls.spawn(async move { kv.batch_get(v1::BatchGetRequest { gets }).await });
         }

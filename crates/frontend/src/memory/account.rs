@@ -126,7 +126,7 @@ impl Account {
     }
 
     pub fn limits(&self) -> Limits {
-        lock(&self.0).allowance.limits
+        lock(&self.0).allowance.current_limits()
     }
 
     /// Begins a poll of the connection.
@@ -136,7 +136,7 @@ impl Account {
             state.overdraft = Overdraft::Held { base: state.total(), is_used: false };
         }
         state.floor = state.allowance.floor();
-        let limit = state.allowance.limits.buffers;
+        let limit = state.allowance.current_limits().buffers;
         let room = state.pool_left().saturating_sub(state.held + state.in_flight).min(limit);
         let has_overdraft = matches!(state.overdraft, Overdraft::Held { .. });
         Grant { floor: state.floor, room, limit, has_overdraft }
@@ -275,16 +275,16 @@ impl State {
         matches!(self.overdraft, Overdraft::Held { is_used, .. } if !(is_used && self.can_repay()))
     }
 
-    /// Whether the connection may overdraw, and HTTP bodies leave room for this much more.
+    /// Whether the connection may overdraw, and the client port leaves room for this much more.
     fn may_overdraw_by(&self, bytes: usize) -> bool {
-        let Allowance { limits, bodies, .. } = &*self.allowance;
+        let messages = self.allowance.messages.load(Ordering::Relaxed);
         self.may_overdraw()
-            && limits.fit_together(self.total() + bytes, bodies.load(Ordering::Relaxed))
+            && self.allowance.current_limits().fit_together(self.total() + bytes, messages)
     }
 
     /// Whether there is memory that only adds concurrency. That leaves a quarter to other needs.
     fn can_spare(&self, bytes: usize) -> bool {
-        let Limits { pool, command, .. } = self.allowance.limits;
+        let Limits { pool, command, .. } = self.allowance.current_limits();
         self.is_small(bytes)
             || self.held + self.in_flight + bytes <= command / 4 * 3
                 && (self.total() + bytes + pool / 4 <= self.pool_left()
@@ -303,7 +303,7 @@ impl State {
 
     /// Decides whether a request starts, and with how much memory.
     fn admit(&mut self, cost: Cost, job: Option<u64>) -> Poll<Result<usize, Shortage>> {
-        let limits = self.allowance.limits;
+        let limits = self.allowance.current_limits();
         let (bytes, wanted) = match cost {
             Cost::Known(bytes) => (bytes, bytes),
             Cost::UpTo(bytes) => {

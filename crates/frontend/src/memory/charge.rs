@@ -1,23 +1,40 @@
 //! The uses of the allowance that belong to no [account](super::Account): open connections, and
-//! the bodies of HTTP requests and responses.
+//! the messages of the client port.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Allowance, lock};
+use super::{Allowance, SMALL_MESSAGE_BYTES, lock};
 
-/// The memory of an open connection, until this is dropped.
+/// The memory of an open connection or watch, until this is dropped.
 #[derive(Debug)]
 pub struct ConnectionCharge {
     allowance: Arc<Allowance>,
     bytes: usize,
 }
 
-/// The memory of some HTTP bodies, until this is dropped.
+/// Memory for messages, until this is dropped.
 #[derive(Debug)]
-pub struct BodyCharge {
-    allowance: Arc<Allowance>,
+pub struct Charge {
+    pub(super) allowance: Arc<Allowance>,
     bytes: usize,
+}
+
+/// How much of [`Limits::messages`](super::Limits::messages) may be in use after a charge. Greedy
+/// uses stop early, so that they leave room for modest ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Share {
+    Quarter = 1,
+    Half = 2,
+    ThreeQuarters = 3,
+    All = 4,
+}
+
+impl Share {
+    /// The share of one response with this size, for a client that reads its responses.
+    pub fn of_response(bytes: usize) -> Self {
+        if bytes <= SMALL_MESSAGE_BYTES { Self::All } else { Self::ThreeQuarters }
+    }
 }
 
 impl ConnectionCharge {
@@ -39,40 +56,68 @@ impl Drop for ConnectionCharge {
     }
 }
 
-impl BodyCharge {
-    /// A charge of nothing yet.
-    pub fn new(allowance: &Arc<Allowance>) -> Self {
-        Self { allowance: Arc::clone(allowance), bytes: 0 }
+impl Allowance {
+    /// Whether messages may take `bytes` more.
+    pub fn has_room(&self, bytes: usize, share: Share) -> bool {
+        self.shortfall(bytes, share) == 0 && (share == Share::All || self.accounts_leave(bytes))
+    }
+
+    /// Like [`Self::has_room`], but first disconnects clients that keep the memory unread.
+    pub fn make_room(&self, bytes: usize, share: Share) -> bool {
+        let shortfall = self.shortfall(bytes, share);
+        (shortfall == 0 || lock(&self.downloads).evict(shortfall))
+            && (share == Share::All || self.accounts_leave(bytes))
+    }
+
+    fn shortfall(&self, bytes: usize, share: Share) -> usize {
+        let limit = self.current_limits().messages() / Share::All as usize * share as usize;
+        (self.messages.load(Ordering::Relaxed) + bytes).saturating_sub(limit)
     }
 
     /// Whether the commands of the other ports leave room for this much more.
-    pub fn has_room_for(&self, bytes: usize) -> bool {
-        let Allowance { limits, used, overdrawn, bodies, .. } = &*self.allowance;
-        let accounts = used.load(Ordering::Relaxed) + overdrawn.load(Ordering::Relaxed);
-        limits.fit_together(accounts, bodies.load(Ordering::Relaxed) + bytes)
+    fn accounts_leave(&self, bytes: usize) -> bool {
+        let accounts = self.used.load(Ordering::Relaxed) + self.overdrawn.load(Ordering::Relaxed);
+        self.current_limits().fit_together(accounts, self.messages.load(Ordering::Relaxed) + bytes)
+    }
+}
+
+impl Charge {
+    /// Counts memory that is in use already, or that cannot be refused.
+    pub fn new(allowance: &Arc<Allowance>, bytes: usize) -> Self {
+        let mut charge = Self { allowance: Arc::clone(allowance), bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    /// Counts memory, unless there is no [room](Allowance::make_room) for it.
+    pub fn try_new(allowance: &Arc<Allowance>, bytes: usize, share: Share) -> Option<Self> {
+        allowance.make_room(bytes, share).then(|| Self::new(allowance, bytes))
     }
 
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn add(&mut self, bytes: usize) {
-        self.bytes += bytes;
-        self.allowance.bodies.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    pub fn release(&mut self, bytes: usize) {
-        self.bytes -= bytes;
-        self.allowance.bodies.fetch_sub(bytes, Ordering::Relaxed);
+    /// Changes the amount, even beyond the limit.
+    pub fn set(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        if bytes == before {
+            return;
+        }
+        let allowance = &*self.allowance;
+        let total = allowance.messages.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
         // The holder of the overdraft may be waiting for this memory.
-        if let Some((_, holder)) = lock(&self.allowance.queue).front() {
+        if bytes < before
+            && total > allowance.current_limits().pool
+            && let Some((_, holder)) = lock(&allowance.queue).front()
+        {
             holder.wake_by_ref();
         }
     }
 }
 
-impl Drop for BodyCharge {
+impl Drop for Charge {
     fn drop(&mut self) {
-        self.release(self.bytes);
+        self.set(0);
     }
 }

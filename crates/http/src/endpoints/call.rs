@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvorum_cluster::{Consistency, Mode, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_frontend::coverage::Coverage;
+use kvorum_frontend::memory::Download;
 use kvorum_frontend::{ApiRequest, Host, Principal, Refusal, Reply, RequestKind, lock, random};
 use kvorum_node::strong::{Condition, Expiry, Update, Updated};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, FailureKind};
@@ -15,7 +16,6 @@ use kvorum_record::{KeyspaceId, Record};
 use kvorum_wire::Priority;
 
 use super::json::{self, Found, strong_version};
-use crate::downloads::Download;
 use crate::error::{ApiError, Code};
 use crate::request::parameters::Parameters;
 use crate::request::write_id::{self, WriteId};
@@ -42,7 +42,7 @@ pub(crate) struct Call<'a> {
     id: Option<WriteId>,
     /// Whether the `Idempotency-Key` is one that the client has made up, such as a UUID.
     has_foreign_id: bool,
-    download: Mutex<Download<'a>>,
+    download: Mutex<Download>,
     has_counted_fallback: AtomicBool,
 }
 
@@ -93,7 +93,7 @@ impl<'a> Call<'a> {
         parameters: Parameters,
         body: Bytes,
         arrived: Instant,
-        download: Download<'a>,
+        download: Download,
     ) -> Result<Self, ApiError> {
         let id = parameters.parsed::<WriteId>(&WRITE_ID).ok().flatten().map(|id| {
             let method = target.route.method.as_str().as_bytes();
@@ -162,8 +162,8 @@ impl<'a> Call<'a> {
             }
             let ClientResponse::Failed(mut error) = reply.response else {
                 // A write has been applied, so its result must reach the client.
-                if !is_write {
-                    lock(&self.download).grow(reply.weight)?;
+                if !is_write && !lock(&self.download).try_add(reply.weight) {
+                    return Err(ApiError::new(&Code::OVERLOADED, Download::REFUSAL));
                 }
                 return Ok(reply);
             };

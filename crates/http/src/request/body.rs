@@ -4,31 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::Version;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use kvorum_frontend::HttpBody;
-use kvorum_frontend::memory::{Allowance, BodyCharge};
+use kvorum_frontend::memory::{Allowance, Charge, SMALL_MESSAGE_BYTES, Upload, UploadError};
 use kvorum_wire::MAX_REQUEST_BYTES;
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::{ApiError, Code};
 
-/// A body of up to this size needs no permit, so that large ones cannot hold it up.
-const SMALL_BYTES: usize = 16 << 10;
-/// The part of `--memory` for larger bodies. Their decoded form takes about as much again.
-const MEMORY_SHARE: u64 = 16;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often a body checks whether the commands of other ports have freed their memory.
-const MEMORY_TICK: Duration = Duration::from_millis(10);
-/// The longest pause within a body, and the time for all of it.
-const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
-const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// A request that takes no body may have an empty JSON object, which some libraries always send.
 const EMPTY_OBJECT_BYTES: usize = 16;
 /// The most conditions and operations in a body, as in gRPC.
 pub(crate) const MAX_ITEMS: usize = 1000;
+const MIN_ITEM_BYTES: usize = r#"{"get":{"key":"k"}},"#.len();
 
 #[derive(Clone, Copy)]
 pub(crate) enum BodyLimit {
@@ -63,99 +55,71 @@ impl BodyLimit {
     }
 }
 
-/// The memory for the bodies of all connections. A body reserves it as it arrives, so a stalled one
-/// holds at most twice what it has sent.
-pub(crate) struct Uploads {
-    /// A permit stands for a byte.
-    shared: Semaphore,
-    /// The one permit stands for the largest body. Bodies that each hold a part of `shared` could
-    /// otherwise wait for each other, but the one with this permit can always finish.
-    reserve: Semaphore,
-    allowance: Arc<Allowance>,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Upload<'a> {
+/// A whole body, which counts against the node's memory until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Received {
     pub(crate) bytes: Bytes,
     /// How long it has waited for memory.
     pub(crate) waited: Duration,
-    permits: Vec<SemaphorePermit<'a>>,
-    has_reserve: bool,
-    charge: Option<BodyCharge>,
+    _charge: Option<Charge>,
 }
 
-impl Uploads {
-    pub(crate) fn new(memory_budget: u64, allowance: &Arc<Allowance>) -> Self {
-        let bytes = (2 * MAX_REQUEST_BYTES).max((memory_budget / MEMORY_SHARE) as usize);
-        Self {
-            shared: Semaphore::new(bytes - MAX_REQUEST_BYTES),
-            reserve: Semaphore::new(1),
-            allowance: Arc::clone(allowance),
-        }
+/// Reserves memory as the body arrives, so a stalled one holds at most twice what it has sent.
+pub(crate) async fn read(
+    body: &mut HttpBody,
+    version: Version,
+    limit: BodyLimit,
+    allowance: &Arc<Allowance>,
+) -> Result<Received, ApiError> {
+    let declared = body.size_hint().exact();
+    if declared.is_some_and(|length| length > limit.bytes() as u64) {
+        return Err(limit.exceeded());
     }
-
-    pub(crate) async fn read(
-        &self,
-        body: &mut HttpBody,
-        limit: BodyLimit,
-    ) -> Result<Upload<'_>, ApiError> {
-        let mut upload = Upload::default();
-        let declared = body.size_hint().exact();
-        if declared.is_some_and(|length| length > limit.bytes() as u64) {
+    if body.is_end_stream() {
+        return Ok(Received { bytes: Bytes::new(), waited: Duration::ZERO, _charge: None });
+    }
+    let mut upload = if version < Version::HTTP_2 {
+        Upload::on_connection(allowance, MEMORY_TIMEOUT)
+    } else {
+        Upload::on_stream(allowance, MEMORY_TIMEOUT)
+    };
+    let most = declared.map_or(limit.bytes(), |length| length as usize);
+    let deadline = Instant::now() + Upload::TIMEOUT;
+    let mut bytes = Vec::new();
+    while let Some(chunk) = next_chunk(body, deadline).await? {
+        let length = bytes.len() + chunk.len();
+        if length > most {
             return Err(limit.exceeded());
         }
-        let most = declared.map_or(limit.bytes(), |length| length as usize);
-        let deadline = Instant::now() + BODY_TIMEOUT;
-        let mut bytes = Vec::new();
-        while let Some(chunk) = next_chunk(body, deadline).await? {
-            let length = bytes.len() + chunk.len();
-            if length > most {
-                return Err(limit.exceeded());
-            }
-            if length > SMALL_BYTES.max(upload.charge.as_ref().map_or(0, BodyCharge::bytes)) {
-                let capacity = most.min(2 * length);
-                let started = Instant::now();
-                self.grow(&mut upload, capacity).await?;
-                upload.waited += started.elapsed();
-                bytes.reserve_exact(capacity - bytes.len());
-            }
-            bytes.extend_from_slice(&chunk);
+        if length > bytes.capacity() {
+            let capacity = most.min(2 * length);
+            // A body without a declared length counts as small until it has grown.
+            let is_small = declared.is_none() && length <= SMALL_MESSAGE_BYTES;
+            upload.buffer(capacity, if is_small { length } else { most }).await?;
+            bytes.reserve_exact(capacity - bytes.len());
         }
-        if matches!(limit, BodyLimit::None) && !matches!(bytes.trim_ascii(), b"" | b"{}") {
-            return Err(limit.exceeded());
-        }
-        bytes.shrink_to_fit();
-        upload.bytes = bytes.into();
-        Ok(upload)
+        bytes.extend_from_slice(&chunk);
     }
+    if matches!(limit, BodyLimit::None) && !matches!(bytes.trim_ascii(), b"" | b"{}") {
+        return Err(limit.exceeded());
+    }
+    let (mut charge, waited) = upload.finish(bytes.len()).await?;
+    if let (BodyLimit::Json, Some(charge)) = (limit, &mut charge) {
+        let items = MAX_ITEMS.min(bytes.len() / MIN_ITEM_BYTES);
+        charge.set(charge.bytes() + items * Upload::OPERATION_BYTES);
+    }
+    bytes.shrink_to_fit();
+    Ok(Received { bytes: bytes.into(), waited, _charge: charge })
+}
 
-    async fn grow<'a>(&'a self, upload: &mut Upload<'a>, capacity: usize) -> Result<(), ApiError> {
-        let patience = MEMORY_TIMEOUT.saturating_sub(upload.waited);
-        let growing = async {
-            let charge = upload.charge.get_or_insert_with(|| BodyCharge::new(&self.allowance));
-            let more = capacity - charge.bytes();
-            if !upload.has_reserve {
-                let permit = tokio::select! {
-                    biased;
-                    permit = self.shared.acquire_many(more as u32) => permit,
-                    permit = self.reserve.acquire() => {
-                        upload.has_reserve = true;
-                        permit
-                    }
-                };
-                upload.permits.push(permit.expect("the semaphores are never closed"));
-            }
-            while !charge.has_room_for(more) {
-                sleep(MEMORY_TICK).await;
-            }
-            charge.add(more);
-        };
-        match timeout(patience, growing).await {
-            Ok(()) => Ok(()),
-            Err(_) => Err(ApiError::new(
-                &Code::OVERLOADED,
-                "too many large requests are arriving; try again, or use another node",
-            )),
+impl From<UploadError> for ApiError {
+    fn from(error: UploadError) -> Self {
+        match error {
+            UploadError::NoMemory => Self::new(&Code::OVERLOADED, error.message()),
+            UploadError::TooSlow => Self::new(
+                &Code::INCOMPLETE,
+                "the body did not arrive in time; check Content-Length, and send it again",
+            ),
         }
     }
 }
@@ -172,15 +136,12 @@ async fn next_chunk(body: &mut HttpBody, deadline: Instant) -> Result<Option<Byt
     if body.is_end_stream() {
         return Ok(None);
     }
-    match timeout_at(deadline.min(Instant::now() + PAUSE_TIMEOUT), body.frame()).await {
+    match timeout_at(deadline.min(Instant::now() + Upload::PAUSE_TIMEOUT), body.frame()).await {
         Ok(None) => Ok(None),
         // Trailers mean nothing here.
         Ok(Some(Ok(frame))) => Ok(Some(frame.into_data().unwrap_or_default())),
         Ok(Some(Err(error))) => Err(ApiError::invalid(format!("cannot read the body: {error}"))),
-        Err(_) => Err(ApiError::new(
-            &Code::INCOMPLETE,
-            "the body did not arrive in time; check Content-Length, and send it again",
-        )),
+        Err(_) => Err(UploadError::TooSlow.into()),
     }
 }
 
@@ -210,6 +171,7 @@ mod tests {
     use futures_util::stream::{self, StreamExt as _};
     use http_body::Frame;
     use http_body_util::{Full, StreamBody};
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -223,35 +185,38 @@ mod tests {
         StreamBody::new(start.chain(stream::pending())).boxed_unsync()
     }
 
-    async fn read(uploads: &Uploads, mut body: HttpBody) -> Result<usize, &'static str> {
-        let upload = uploads.read(&mut body, BodyLimit::Json).await;
-        upload.map(|upload| upload.bytes.len()).map_err(|error| error.code.name)
+    async fn receive(
+        allowance: &Arc<Allowance>,
+        mut body: HttpBody,
+    ) -> Result<usize, &'static str> {
+        let received = read(&mut body, Version::HTTP_11, BodyLimit::Json, allowance).await;
+        received.map(|received| received.bytes.len()).map_err(|error| error.code.name)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_body_is_refused_as_soon_as_it_passes_its_limit() {
-        let uploads = Uploads::new(0, &Allowance::new(0));
-        assert_eq!(read(&uploads, whole(MAX_REQUEST_BYTES)).await, Ok(MAX_REQUEST_BYTES));
-        assert_eq!(read(&uploads, whole(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
-        assert_eq!(read(&uploads, stalled(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
+        let allowance = Allowance::new(64 << 20);
+        assert_eq!(receive(&allowance, whole(MAX_REQUEST_BYTES)).await, Ok(MAX_REQUEST_BYTES));
+        assert_eq!(receive(&allowance, whole(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
+        assert_eq!(receive(&allowance, stalled(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
     }
 
     #[tokio::test(start_paused = true)]
     async fn stalled_bodies_hold_only_what_they_have_sent_and_only_for_a_while() {
-        let uploads = Uploads::new(0, &Allowance::new(0));
-        let large = SMALL_BYTES + 1;
-        let half = MAX_REQUEST_BYTES / 2;
-        for (sent, expected) in [(large, Ok(large)), (half, Err("overloaded"))] {
-            let bodies = [stalled(sent), stalled(sent), whole(large), whole(SMALL_BYTES)];
-            let results = join_all(bodies.map(|body| read(&uploads, body))).await;
-            assert_eq!(results, [Err("incomplete"), Err("incomplete"), expected, Ok(SMALL_BYTES)]);
+        let allowance = Allowance::new(64 << 20);
+        let small = SMALL_MESSAGE_BYTES;
+        let large = MAX_REQUEST_BYTES / 2;
+        for (sent, expected) in [(small + 1, Ok(large)), (large, Err("overloaded"))] {
+            let bodies = [stalled(sent), stalled(sent), whole(large), whole(small)];
+            let results = join_all(bodies.map(|body| receive(&allowance, body))).await;
+            assert_eq!(results, [Err("incomplete"), Err("incomplete"), expected, Ok(small)]);
         }
-        assert_eq!(read(&uploads, whole(large)).await, Ok(large));
+        assert_eq!(receive(&allowance, whole(large)).await, Ok(large));
     }
 
     #[tokio::test(start_paused = true)]
     async fn bodies_that_arrive_together_do_not_wait_for_each_other_for_ever() {
-        let uploads = Uploads::new(0, &Allowance::new(0));
+        let allowance = Allowance::new(64 << 20);
         let in_parts = || {
             let parts = stream::iter(0..64).then(|_| async {
                 sleep(Duration::from_millis(1)).await;
@@ -259,7 +224,7 @@ mod tests {
             });
             StreamBody::new(parts).boxed_unsync()
         };
-        let results = join_all((0..8).map(|_| read(&uploads, in_parts()))).await;
+        let results = join_all((0..8).map(|_| receive(&allowance, in_parts()))).await;
         assert_eq!(results, [Ok(MAX_REQUEST_BYTES); 8]);
     }
 }

@@ -56,7 +56,7 @@ impl Dispatcher {
         if !self.is_logged_in() && !needs_no_token() {
             return Limits::UNAUTHENTICATED;
         }
-        let memory::Limits { buffers, value, .. } = self.server.shared.memory.limits;
+        let memory::Limits { buffers, value, .. } = self.server.shared.memory.current_limits();
         let mut limits = Limits::DEFAULT;
         limits.request_bytes = limits.request_bytes.max(value + limits.inline_bytes).min(buffers);
         limits.arguments = limits.arguments.min(buffers / 64);

@@ -17,6 +17,8 @@ const MAX_BYTES: usize = (64 << 20) + (64 << 10);
 /// What a command such as `INFO` counts for. `EXEC` runs these without a pause, and their replies
 /// are large.
 const SERVER_COMMAND_BYTES: usize = 64 << 10;
+/// The same for `COMMAND` and its subcommands, which can describe all commands.
+const DESCRIPTION_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -124,11 +126,14 @@ impl Dispatcher {
             let _ = self.except_next(&args[2]);
         }
         let transaction = self.queueing.as_mut().expect("a transaction is open");
-        let extra =
-            if needs_job || command.has(Attribute::Trivial) { 0 } else { SERVER_COMMAND_BYTES };
+        let extra = match command.name() {
+            "command" | "command|info" | "command|docs" => DESCRIPTION_BYTES,
+            _ if needs_job || command.has(Attribute::Trivial) => 0,
+            _ => SERVER_COMMAND_BYTES,
+        };
         if !transaction.has_failed {
             transaction.bytes += weight(args) + extra;
-            let limit = MAX_BYTES.min(self.server.shared.memory.limits.buffers);
+            let limit = MAX_BYTES.min(self.server.shared.memory.current_limits().buffers);
             if transaction.bytes > limit {
                 let error = Error::new(format!(
                     "ERR the transaction exceeds the limit of {} MiB; split it, or send a pipeline \

@@ -116,7 +116,7 @@ fn setbit(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let mut byte = [old.first().copied().unwrap_or(0)];
     put_bit(&mut byte, offset % 8, args[3] == "1");
     if byte[..] != old {
-        stored::patch(slot, index + 1, &[Patch { offset: index, bytes: &byte }])?;
+        stored::patch(slot, index + 1, &[Patch { offset: index, bytes: byte.to_vec().into() }])?;
     }
     Ok(Reply::Integer(bit_at(&old, offset % 8).into()))
 }

@@ -14,9 +14,9 @@ use crate::{Entry, Error, Extent, Key, KeySet, Kind, Slot};
 const PAGE_BYTES: usize = StringRoot::PAGE_BYTES;
 
 /// Bytes that replace those from an offset on.
-pub(crate) struct Patch<'a> {
+pub(crate) struct Patch {
     pub(crate) offset: usize,
-    pub(crate) bytes: &'a [u8],
+    pub(crate) bytes: Bytes,
 }
 
 /// The length of the string; `None` if the key is absent.
@@ -62,11 +62,7 @@ pub(crate) fn update(slot: &mut Key<'_>, value: Bytes) -> Result<(), Error> {
 }
 
 /// Extends the string with zeros to `min_length`, which must cover the patches, and applies them.
-pub(crate) fn patch(
-    slot: &mut Key<'_>,
-    min_length: usize,
-    patches: &[Patch<'_>],
-) -> Result<(), Error> {
+pub(crate) fn patch(slot: &mut Key<'_>, min_length: usize, patches: &[Patch]) -> Result<(), Error> {
     let old = root(slot)?.unwrap_or(StringRoot::inline(Bytes::new(), Metadata::default()));
     let length = min_length.max(old.length());
     if length > old.length() {
@@ -182,22 +178,29 @@ fn write_pages(slot: &mut Key<'_>, value: &Bytes) -> Result<(), Error> {
     Ok(())
 }
 
-fn patch_pages(slot: &mut Key<'_>, patches: &[Patch<'_>]) -> Result<(), Error> {
+fn patch_pages(slot: &mut Key<'_>, patches: &[Patch]) -> Result<(), Error> {
     let mut images = BTreeMap::new();
-    for &Patch { mut offset, mut bytes } in patches {
+    for patch in patches {
+        let mut offset = patch.offset;
+        let mut bytes = patch.bytes.clone();
         while !bytes.is_empty() {
             let number = (offset / PAGE_BYTES) as u32;
+            let start = offset % PAGE_BYTES;
+            let part = bytes.split_to(bytes.len().min(PAGE_BYTES - start));
+            offset += part.len();
+            if part.len() == PAGE_BYTES {
+                // A whole page needs neither its old bytes nor a copy of the new ones.
+                images.remove(&number);
+                slot.write(number, part)?;
+                continue;
+            }
             slot.budget().fit::<[u8; PAGE_BYTES]>(images.len())?;
             let image = match images.entry(number) {
                 Occupied(known) => known.into_mut(),
                 Vacant(unknown) => unknown.insert(slot.read(number)?.to_vec()),
             };
-            let start = offset % PAGE_BYTES;
-            let count = bytes.len().min(PAGE_BYTES - start);
-            image.resize(image.len().max(start + count), 0);
-            image[start..][..count].copy_from_slice(&bytes[..count]);
-            offset += count;
-            bytes = &bytes[count..];
+            image.resize(image.len().max(start + part.len()), 0);
+            image[start..][..part.len()].copy_from_slice(&part);
         }
     }
     for (number, image) in images {

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use kvorum_cluster::{Now, View};
 use kvorum_frontend::coverage::Coverage;
+use kvorum_frontend::memory::Allowance;
 use kvorum_frontend::{
     ApiRequest, KeySample, KeyWrite, Operation, Outcome, Part, Refusal, ReplySink, RequestKind,
     Right,
@@ -30,7 +31,7 @@ use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 use crate::runtime::usage::{Client, Port, Started};
 
 pub(super) use super::keyspaces::keyspace;
-pub(crate) use crate::runtime::shard_loop::{CallReply, Ticket, Unread};
+pub(crate) use crate::runtime::shard_loop::{CallReply, Ticket};
 
 /// Opening a session needs no particular right, because each of its requests is authorised.
 pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connect);
@@ -300,8 +301,7 @@ pub(crate) fn call(
 ) -> oneshot::Receiver<CallReply> {
     let (sender, receiver) = oneshot::channel();
     shard_loop::with(|shard| {
-        let address = principal.caller().origin.address;
-        let session = shard.sessions.open(Destination::Call(sender, address), client(principal));
+        let session = shard.sessions.open(Destination::Call(sender), client(principal));
         Turn::run(shard, session, principal, |turn| {
             let Some(ticket) = turn.reserve(0, kind, 0, counted) else { return };
             match decode(turn) {
@@ -343,7 +343,7 @@ async fn call_as_node(
         shard.adopt_posted_view();
         let view = Arc::clone(shard.view());
         let now = shard.clock().now();
-        let session = shard.sessions.open(Destination::Call(sender, None), Client::default());
+        let session = shard.sessions.open(Destination::Call(sender), Client::default());
         if let Some(ticket) = shard.reserve(session, 0, kind, 0, None, now.elapsed) {
             let deadline = now.elapsed + request.timeout;
             start(shard, ticket, request, deadline, &view, now);
@@ -378,6 +378,11 @@ pub(crate) fn count_key(sample: KeySample<'_>) {
 /// The meter for this thread's connections to a port.
 pub(crate) fn meter(port: Port) -> Arc<Meter> {
     shard_loop::with(|shard| shard.meter(port))
+}
+
+/// The memory of the node's clients.
+pub(crate) fn allowance() -> Arc<Allowance> {
+    shard_loop::with(|shard| Arc::clone(&shard.sessions.allowance))
 }
 
 fn client(principal: &Principal) -> Client {

@@ -3,7 +3,6 @@
 //! Rights are looked up once, and again only when the catalog or the cluster keys have changed or
 //! the token has expired. Checking a request takes no lock, allocation or hash.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,12 +89,7 @@ impl Principal {
         self.caller().user.as_ref()
     }
 
-    /// The address of the client's connection.
-    pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.caller().origin.address
-    }
-
-    pub(super) fn remote(&self) -> Option<&Remote> {
+    pub(crate) fn remote(&self) -> Option<&Remote> {
         self.0.remote.as_ref()
     }
 

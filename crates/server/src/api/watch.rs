@@ -9,6 +9,7 @@ mod loans;
 mod moves;
 pub(crate) mod positions;
 pub(crate) mod removal;
+mod sleepers;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kvorum_cluster::{SAFE_DEFAULTS_PROTOCOL, View};
+use kvorum_frontend::memory::ConnectionCharge;
 use kvorum_frontend::watch::{
     Batch, Chunks, Encoder, Keys, Parts, WatchCursor, WatchError, WatchRequest,
 };
@@ -44,6 +46,11 @@ use moves::Course;
 /// The most watches of a shard thread, and the most partitions that they follow in sum.
 const MAX_WATCHES: usize = 4096;
 const MAX_SUBSCRIPTIONS: usize = 1 << 17;
+/// The memory of an idle watch with its stream, and of each partition that it follows.
+const WATCH_BYTES: usize = 16 << 10;
+const SUBSCRIPTION_BYTES: usize = 512;
+/// A thread may always have this many, so that other connections cannot lock its watches out.
+const GUARANTEED_WATCHES: usize = 16;
 /// The number of partitions that a new watch asks at a time.
 const OPENING_POLLS: usize = 16;
 /// Without events, a batch comes this often, so that the client's cursor does not expire.
@@ -213,6 +220,7 @@ struct Watch {
     principal: Principal,
     /// The keys and pages, as a journal is asked for them.
     wanted: kvorum_journal::Watch,
+    keys: Keys,
     keys_only: bool,
     /// Set if the watch follows its keys when they move.
     course: Option<Course>,
@@ -224,6 +232,7 @@ struct Watch {
     waiting: FuturesUnordered<BoxFuture<'static, Subscription>>,
     /// Its part of [`SUBSCRIPTIONS`].
     partitions: usize,
+    _memory: ConnectionCharge,
 }
 
 impl Watch {
@@ -269,6 +278,13 @@ impl Watch {
             let why = "too many watches on this node; close some, or use another node";
             return Err(WatchError::new(FailureKind::Overloaded, why));
         }
+        let bytes = WATCH_BYTES + feeds.len() * SUBSCRIPTION_BYTES;
+        let memory = ConnectionCharge::new(&data::allowance(), bytes);
+        if WATCHES.get() >= GUARANTEED_WATCHES && !memory.fits() {
+            let why = "too many watches and connections for this node's --memory; close some, use \
+                       another node, or raise it";
+            return Err(WatchError::new(FailureKind::Overloaded, why));
+        }
         WATCHES.set(WATCHES.get() + 1);
         SUBSCRIPTIONS.set(SUBSCRIPTIONS.get() + feeds.len());
         principal.gate().watches.fetch_add(1, Ordering::Relaxed);
@@ -284,6 +300,7 @@ impl Watch {
         let mut watch = Self {
             principal,
             wanted,
+            keys: request.keys,
             keys_only: request.keys_only,
             course,
             encode: request.encode,
@@ -291,6 +308,7 @@ impl Watch {
             until: request.until.map_or_default(|end| end.positions),
             waiting: FuturesUnordered::new(),
             partitions: feeds.len(),
+            _memory: memory,
         };
         for wave in feeds.chunks(OPENING_POLLS) {
             let polls: Vec<_> = wave
@@ -342,13 +360,18 @@ impl Watch {
         let partition = subscription.feed.partition;
         let is_stopped = self.course.as_ref().is_some_and(|course| course.is_stopped(partition));
         self.cursor.positions.insert(partition, subscription.cursor);
+        // An end, a change of pages and the release of a moved range come without an event.
+        let needs_only_events = self.until.is_empty()
+            && self.wanted.pages.is_none()
+            && self.course.as_ref().is_none_or(|course| course.due.is_none());
+        let keys = needs_only_events.then(|| self.keys.clone());
         self.waiting.push(match self.until.get(&partition) {
             _ if is_stopped => Box::pin(future::pending()),
             Some(end) if subscription.cursor >= *end => Box::pin(future::pending()),
             // The shared poll takes seconds to report entries without events. An end in the future
             // must wait for it nevertheless, or this would be a busy loop.
             Some(_) if has_advanced => Box::pin(future::ready(subscription)),
-            _ => Box::pin(subscription.ready()),
+            _ => Box::pin(subscription.ready(keys)),
         });
     }
 

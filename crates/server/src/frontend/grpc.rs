@@ -11,13 +11,13 @@ mod guests;
 mod health;
 mod journal;
 mod kv;
+mod memory;
 mod outcome;
 pub(super) mod relay;
 mod rules;
 mod session;
 mod status;
 mod strong;
-mod unread;
 mod update;
 
 use std::sync::Arc;
@@ -54,6 +54,7 @@ use admin::AdminService;
 use cluster_guard::ClusterGuard;
 use guests::WithGuests;
 use kv::KvService;
+use memory::Metered;
 use relay::Relaying;
 use rules::Enforcer;
 use session::SessionStream;
@@ -61,6 +62,7 @@ use strong::StrongService;
 
 pub(super) use admin::why::why;
 
+/// The flow-control windows of the peer port.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The maximum response size. A record that merges siblings from several replicas can be larger
@@ -107,12 +109,14 @@ pub(crate) async fn serve(
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guards = (guard.clone(), enforcer.clone());
     let meter = data::meter(Port::CLIENT);
+    let allowance = data::allowance();
     let clients = for_grpc(connections, stalls, meter, move |socket, remote, backlog| {
         let (guard, enforcer) = plain_guards.clone();
         let is_open = is_open.clone();
         async move {
             let open = |metadata: &_, requests: plain::Incoming<_, _>| {
-                let requests = Arrivals::plain(requests.limited(), backlog);
+                let requests =
+                    Arrivals::client_plain(requests.limited(), backlog, &data::allowance());
                 guard.open_plain(metadata, || {
                     let principal = enforcer.admit(&remote, metadata, data::SESSION)?;
                     let priority = call_time::priority(metadata)?;
@@ -124,18 +128,22 @@ pub(crate) async fn serve(
         }
     });
     let interceptor = InterceptorLayer::new(guard.clone());
+    let window = allowance.limits.window as u32;
     let server = builder()
+        .initial_stream_window_size(window)
+        // Calls that wait for memory must not use up the window of the one that has it.
+        .initial_connection_window_size(STREAMS_PER_CONNECTION * window)
         .layer(layer_fn(move |grpc| WithGuests { grpc, guests: Arc::clone(&guests) }))
         .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
         .layer(interceptor)
         .layer(MapRequestLayer::new(rules::attach))
         .layer(InterceptorLayer::new(enforcer))
+        .layer(layer_fn(move |inner| Metered { inner, allowance: Arc::clone(&allowance) }))
         .layer(layer_fn(move |grpc| Relaying {
             grpc,
             node: Arc::clone(&node),
             client: Arc::clone(&relay),
         }))
-        .layer(MapResponseLayer::new(unread::count_until_sent))
         .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(InterceptedService::new(strong, call_time::note))

@@ -44,10 +44,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A connection that needs no preface, and sends nothing for this long, does not start with a
 /// handshake, unless its port has TLS.
 const SILENCE: Duration = Duration::from_millis(250);
-/// The memory of an idle connection to a protocol's own port, and to the client port, where it has
-/// the buffers of HTTP or of a session. TLS adds the third.
+/// The memory of a connection between its requests, with the buffers that it keeps: to a protocol's
+/// own port, and to the client port for a raw TCP session, for HTTP/1.1 and for HTTP/2.
 const OWN_PORT_BYTES: usize = 5 << 10;
-const CLIENT_PORT_BYTES: usize = 24 << 10;
+const SESSION_BYTES: usize = 24 << 10;
+const GUEST_BYTES: usize = 40 << 10;
+const HTTP2_BYTES: usize = 64 << 10;
+/// What TLS adds to each of these.
 const TLS_BYTES: usize = 12 << 10;
 /// A port may always have this many connections, so that another port's cannot lock it out.
 const GUARANTEED_CONNECTIONS: usize = 256;
@@ -308,7 +311,14 @@ impl Port {
                 }
             }
         }
-        let Some(permit) = self.permit(opened.remote.is_encrypted()).await else {
+        let plain_bytes = match preface {
+            Some(PREFACE) => HTTP2_BYTES,
+            Some(_) => SESSION_BYTES,
+            None if guest.is_some() => GUEST_BYTES,
+            None => OWN_PORT_BYTES,
+        };
+        let tls_bytes = if opened.remote.is_encrypted() { TLS_BYTES } else { 0 };
+        let Some(permit) = self.permit(plain_bytes + tls_bytes).await else {
             let usual = self.rejections.record();
             let notice = guest.map_or(usual, |index| self.threads.guests[index].rejection);
             say_last(&mut opened.socket, notice).await;
@@ -325,13 +335,11 @@ impl Port {
     }
 
     /// Returns `None` if there is no place or no memory for another connection.
-    async fn permit(&self, is_encrypted: bool) -> Option<Permit> {
+    async fn permit(&self, bytes: usize) -> Option<Permit> {
         let place = self.place().await?;
         let Some(allowance) = &self.limits.allowance else {
             return Some(Permit { _place: place, _memory: None });
         };
-        let plain = if self.speaks == Speaks::Only { OWN_PORT_BYTES } else { CLIENT_PORT_BYTES };
-        let bytes = if is_encrypted { plain + TLS_BYTES } else { plain };
         let memory = ConnectionCharge::new(allowance, bytes);
         let open = self.limits.connections - self.permits.available_permits();
         // As at the limit on their number, a connection that should have authenticated gives way.

@@ -11,6 +11,7 @@ use tonic::Status;
 
 /// The maximum total size of the frames in one message.
 pub(crate) const MESSAGE_BYTES: usize = 256 << 10;
+const RETAINED_FRAMES: usize = 32;
 
 /// A bounded queue of frames with the weights they were pushed with.
 #[derive(Debug)]
@@ -126,6 +127,14 @@ impl<F> Outbox<F> {
             return Poll::Pending;
         }
         Poll::Ready(state.take().collect())
+    }
+
+    /// Frees the memory of a queue that has been long.
+    pub(crate) fn shrink(&self) {
+        let frames = &mut self.state().frames;
+        if frames.capacity() > RETAINED_FRAMES {
+            frames.shrink_to_fit();
+        }
     }
 
     /// Wakes the stream without pushing a frame.

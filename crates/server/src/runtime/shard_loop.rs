@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_cluster::{DEFAULT_PAIR_BYTES, Now, View};
+use kvorum_frontend::memory::Allowance;
 use kvorum_node::{LogSeq, Op, RequestPhase, Shard, ShardEffect, ShardInput, row_weight};
 use kvorum_record::{NodeId, PeerShard, ShardIndex};
 use kvorum_ring::PartitionId;
@@ -47,12 +48,10 @@ mod next_batch;
 mod peers;
 mod saving;
 mod sessions;
-mod unread;
 mod waits;
 
 pub(crate) use discard::discard;
 pub(crate) use sessions::{CallReply, Destination, ReplyObserver, SessionId, Ticket};
-pub(crate) use unread::Unread;
 pub(crate) use waits::ShardWaits;
 
 thread_local! {
@@ -75,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) usage: Arc<Usage>,
     pub(crate) big_keys: Arc<BigKeys>,
+    pub(crate) allowance: Arc<Allowance>,
 }
 
 pub(crate) struct ShardLoop {
@@ -125,7 +125,8 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let traffic = Arc::clone(&shared.traffic);
     let peers =
         Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone(), traffic);
-    let sessions = Sessions::new(index, shared.usage.recorder(index.0.into()));
+    let recorder = shared.usage.recorder(index.0.into());
+    let sessions = Sessions::new(index, recorder, Arc::clone(&shared.allowance));
     let flush = Arc::new(Notify::new());
     let resume = Arc::new(Notify::new());
     let this = ShardLoop {

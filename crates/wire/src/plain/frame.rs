@@ -43,6 +43,12 @@ pub(super) fn take(
     Ok(Some((kind, buffer.split_to(length).freeze())))
 }
 
+/// The length of the buffer's first frame, if that is a message whose header has arrived.
+pub(super) fn message_bytes(buffer: &[u8]) -> Option<usize> {
+    let &[kind, length @ ..] = buffer.first_chunk::<HEADER>()?;
+    (kind == MESSAGE).then(|| u32::from_be_bytes(length) as usize)
+}
+
 /// The number of bytes that the buffer's first frame still needs, if its header has arrived.
 pub(super) fn missing_bytes(buffer: &[u8]) -> usize {
     let Some((&[_, length @ ..], body)) = buffer.split_first_chunk::<HEADER>() else { return 0 };

@@ -23,8 +23,28 @@ use crate::limits::{Limited, Limits};
 const MIN_SPARE_BYTES: usize = 2 << 10;
 const RESERVE_BYTES: usize = 8 << 10;
 const MAX_GROWTH: usize = 7;
+/// The buffer of a larger frame is not kept for the next one. Otherwise each connection would hold
+/// the largest frame that it has ever received.
+const REUSED_BYTES: usize = 512 << 10;
 /// Yield to other tasks after reading this many bytes in a row.
 const TURN_BYTES: usize = 256 << 10;
+
+/// The memory that the next step with a message of this `length` needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// More of it is about to be read.
+    Buffer {
+        /// What the buffer then has on top of its usual size.
+        bytes: usize,
+        /// The size of the whole message.
+        length: usize,
+    },
+    /// It is complete, and about to be decoded.
+    Decode {
+        /// The size of the message.
+        length: usize,
+    },
+}
 
 /// The messages from the other side. The stream ends without an error only after an end frame with
 /// status OK.
@@ -97,7 +117,7 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
     /// Reads the metadata, which is the first frame. The other side has not authenticated yet, so a
     /// large message in its place is not buffered.
     pub(super) async fn metadata(&mut self) -> Result<MetadataMap, Status> {
-        match poll_fn(|cx| self.poll_frame(cx, frame::SHORT_BYTES)).await? {
+        match poll_fn(|cx| self.poll_frame(cx, frame::SHORT_BYTES, admit_all)).await? {
             (frame::METADATA, content) => frame::metadata(&content).ok_or_else(frame::malformed),
             (frame::END, content) => Err(frame::status(&content)),
             _ => Err(frame::malformed()),
@@ -108,8 +128,13 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
         &mut self,
         cx: &mut Context<'_>,
         limit_bytes: usize,
+        mut admit: impl FnMut(&mut Context<'_>, Need) -> Poll<Result<(), Status>>,
     ) -> Poll<Result<(u8, Bytes), Status>> {
         loop {
+            if let Some(length) = frame::message_bytes(&self.buffer).filter(|it| *it <= limit_bytes)
+            {
+                ready!(admit(cx, self.need(length)))?;
+            }
             match frame::take(&mut self.buffer, limit_bytes)? {
                 Some((frame::HEARTBEAT, _)) => {}
                 Some(frame) => return Poll::Ready(Ok(frame)),
@@ -118,15 +143,30 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
         }
     }
 
+    fn need(&self, length: usize) -> Need {
+        if frame::missing_bytes(&self.buffer) == 0 {
+            return Need::Decode { length };
+        }
+        let capacity =
+            self.growth().map_or(self.buffer.capacity(), |more| self.buffer.len() + more);
+        Need::Buffer { bytes: capacity.saturating_sub(2 * RESERVE_BYTES).min(length), length }
+    }
+
+    /// What the next read reserves first, if anything.
+    fn growth(&self) -> Option<usize> {
+        let rest = frame::missing_bytes(&self.buffer).min(MAX_GROWTH * self.buffer.len());
+        let spare = self.buffer.capacity() - self.buffer.len();
+        (spare < MIN_SPARE_BYTES).then_some(rest + RESERVE_BYTES)
+    }
+
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
         let before = core::mem::take(&mut self.turn_bytes);
         if before >= TURN_BYTES {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if self.buffer.capacity() - self.buffer.len() < MIN_SPARE_BYTES {
-            let rest = frame::missing_bytes(&self.buffer).min(MAX_GROWTH * self.buffer.len());
-            self.buffer.reserve(rest + RESERVE_BYTES);
+        if let Some(more) = self.growth() {
+            self.buffer.reserve(more);
         }
         let read = tokio_util::io::poll_read_buf(Pin::new(&mut self.socket), cx, &mut self.buffer);
         if let Poll::Ready(read) = read {
@@ -146,24 +186,55 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
     }
 }
 
-impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
-    type Item = Result<M, Status>;
+impl<M: Message + Default, S: AsyncRead + Unpin> Incoming<M, S> {
+    /// Takes the next message as the [`Stream`] does, for a server that has many connections. It
+    /// asks `admit` before each use of memory, and keeps none between messages. An error of `admit`
+    /// ends the stream.
+    pub fn poll_admitted(
+        &mut self,
+        cx: &mut Context<'_>,
+        admit: impl FnMut(&mut Context<'_>, Need) -> Poll<Result<(), Status>>,
+    ) -> Poll<Option<Result<M, Status>>> {
+        self.poll_message(cx, RESERVE_BYTES, admit)
+    }
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+    fn poll_message(
+        &mut self,
+        cx: &mut Context<'_>,
+        reused_bytes: usize,
+        admit: impl FnMut(&mut Context<'_>, Need) -> Poll<Result<(), Status>>,
+    ) -> Poll<Option<Result<M, Status>>> {
         if self.has_ended {
             return Poll::Ready(None);
         }
-        let limit_bytes = self.limit_bytes;
-        let end = match ready!(self.poll_frame(cx, limit_bytes)) {
-            Ok((frame::MESSAGE, content)) => match self.limits.decode(content) {
-                Ok(message) => return Poll::Ready(Some(Ok(message))),
-                Err(status) => status,
-            },
+        let end = match ready!(self.poll_frame(cx, self.limit_bytes, admit)) {
+            Ok((frame::MESSAGE, content)) => {
+                if content.len() > reused_bytes {
+                    self.buffer = BytesMut::from(&self.buffer[..]);
+                }
+                match self.limits.decode(content) {
+                    Ok(message) => return Poll::Ready(Some(Ok(message))),
+                    Err(status) => status,
+                }
+            }
             Ok((frame::END, content)) => frame::status(&content),
             Ok(_) => frame::malformed(),
             Err(status) => status,
         };
         self.has_ended = true;
+        self.buffer = BytesMut::new();
         Poll::Ready((end.code() != Code::Ok).then_some(Err(end)))
     }
+}
+
+impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
+    type Item = Result<M, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.poll_message(cx, REUSED_BYTES, admit_all)
+    }
+}
+
+fn admit_all(_: &mut Context<'_>, _: Need) -> Poll<Result<(), Status>> {
+    Poll::Ready(Ok(()))
 }

@@ -15,8 +15,8 @@ use super::{
     CALLER_TIMEOUT_TICKS, HEARTBEAT, Preface, SERVER_TIMEOUT_TICKS, Shared, frame, heartbeats,
 };
 
-/// The buffer shrinks to this capacity after each message.
-const RETAINED_CAPACITY: usize = 32 << 10;
+/// A larger buffer is freed after its message, because a server has thousands of connections.
+const RETAINED_CAPACITY: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(super) struct Outgoing<S> {
@@ -115,7 +115,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         self.written = 0;
         self.stalled = 0;
         self.buffer.clear();
-        self.buffer.shrink_to(RETAINED_CAPACITY);
+        if self.buffer.capacity() > RETAINED_CAPACITY {
+            self.buffer = Vec::new();
+        }
         Poll::Ready(Ok(()))
     }
 }

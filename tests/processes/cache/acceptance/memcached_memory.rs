@@ -7,8 +7,6 @@ use crate::harness::{Node, raise_file_limit, wait_for};
 
 const MIB: u64 = 1 << 20;
 const BUDGET_MIB: u64 = 128;
-/// The code of an optimised program. A debug build has more, which is not counted.
-const CODE_MIB: u64 = 20;
 
 fn memory(node: &Node, counter: &str) -> u64 {
     node.process.as_ref().unwrap().memory(counter)
@@ -63,8 +61,7 @@ fn the_largest_items_stay_within_the_budget_with_any_command() {
             }
         });
         for node in &cluster.nodes {
-            let excess_code = memory(node, "RssFile").saturating_sub(CODE_MIB * MIB);
-            let peak_mib = (memory(node, "VmHWM") - excess_code) / MIB;
+            let peak_mib = node.peak_mib();
             println!("{peak_mib} MiB after {commands:.14}");
             assert!(peak_mib <= BUDGET_MIB * 5 / 4);
         }

@@ -116,9 +116,8 @@ fn run(slot: &mut Key<'_>, operations: &[(Field, Operation)]) -> Result<Reply, E
         replies.push(result.map_or(Reply::Null, Reply::Integer));
     }
     if length > old_length || !changed.is_empty() {
-        let patches = changed
-            .iter()
-            .map(|(index, byte)| Patch { offset: *index, bytes: std::slice::from_ref(byte) });
+        let patches =
+            changed.iter().map(|(index, byte)| Patch { offset: *index, bytes: vec![*byte].into() });
         stored::patch(slot, length, &Vec::from_iter(patches))?;
     }
     slot.is_touched = is_touched;

@@ -3,17 +3,20 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::Feed;
+use kvorum_frontend::memory::{Charge, Share};
+use kvorum_frontend::watch::Keys;
+use kvorum_frontend::{Feed, lock};
 use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
 use kvorum_node::{ClientOperation, FailureKind};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::WatchError;
+use super::sleepers::Sleepers;
+use super::{HEARTBEAT, WatchError};
 use crate::api::data;
 
 /// How long a shared poll waits for changes. The leader then checks that it still leads.
@@ -34,7 +37,7 @@ const THREAD_BYTES: usize = 16 << 20;
 const READ_BYTES: usize = 64 << 10;
 
 thread_local! {
-    static SHARED: RefCell<BTreeMap<Feed, watch::Sender<Buffer>>> =
+    static SHARED: RefCell<BTreeMap<Feed, Weak<Mutex<Buffer>>>> =
         const { RefCell::new(BTreeMap::new()) };
     /// The size of the largest recent result.
     static RECENT_BYTES: Cell<usize> = const { Cell::new(0) };
@@ -58,37 +61,48 @@ pub(super) async fn subscribe(
 /// Follows the changes after a cursor that came from the journal itself.
 pub(super) fn join(feed: Feed, cursor: Cursor) -> Subscription {
     let buffer = SHARED.with_borrow_mut(|shared| {
-        let sender = shared.entry(feed).or_insert_with(|| {
-            let sender = watch::Sender::new(Buffer::default());
-            tokio::spawn(fill(feed, sender.clone()));
-            sender
-        });
-        sender.subscribe()
+        shared.get(&feed).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let buffer = Arc::default();
+            shared.insert(feed, Arc::downgrade(&buffer));
+            tokio::spawn(fill(feed, Arc::clone(&buffer)));
+            buffer
+        })
     });
     Subscription { feed, cursor, buffer }
 }
 
 /// Runs the shared poll. It is never abandoned, so short watches cannot pile polls up.
-async fn fill(feed: Feed, sender: watch::Sender<Buffer>) {
+async fn fill(feed: Feed, buffer: Arc<Mutex<Buffer>>) {
+    let allowance = data::allowance();
+    let mut charge = Charge::new(&allowance, 0);
     let mut from = None;
-    while !sender.is_closed() {
-        match poll(feed, from, &Range::default(), WAIT_MS, false).await {
+    let mut swept_at = Instant::now();
+    while Arc::strong_count(&buffer) > 1 {
+        let polled = poll(feed, from, &Range::default(), WAIT_MS, false).await;
+        let buffer = &mut *lock(&buffer);
+        match polled {
             Ok(changes) => {
-                let limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
-                let previous = from.replace(changes.next);
-                sender.send_if_modified(|buffer| {
-                    if previous.is_none() {
-                        *buffer = Buffer { start: changes.next, ..Buffer::default() };
-                    }
-                    buffer.push(changes, limit);
-                    previous != from
-                });
+                if from.replace(changes.next).is_none() {
+                    buffer.restart(changes.next);
+                }
+                // Older results only save polls, so they give way to the clients' messages.
+                let mut limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
+                if !allowance.has_room(0, Share::Quarter) {
+                    limit = 0;
+                }
+                buffer.push(changes, limit);
+                charge.set(buffer.bytes);
+                if swept_at.elapsed() >= HEARTBEAT {
+                    buffer.sweep();
+                    swept_at = Instant::now();
+                }
             }
             // Any move ends this feed. Each subscriber finds out whether its own keys have moved,
             // or its own cursor has expired too.
             Err(WatchError::Expired) if from.is_some() => from = None,
             Err(error) => {
-                sender.send_modify(|buffer| buffer.error = Some(error));
+                buffer.error = Some(error);
+                buffer.sleepers.wake_all(buffer.end);
                 break;
             }
         }
@@ -159,20 +173,31 @@ pub(super) async fn send(feed: Feed, request: Watch) -> Result<Changes, WatchErr
 pub(super) struct Subscription {
     pub(super) feed: Feed,
     pub(super) cursor: Cursor,
-    buffer: watch::Receiver<Buffer>,
+    buffer: Arc<Mutex<Buffer>>,
 }
 
 impl Subscription {
-    /// Waits until the journal has passed the cursor, or cannot be read.
-    pub(super) async fn ready(mut self) -> Self {
-        let cursor = self.cursor;
-        let _ = self.buffer.wait_for(|buffer| buffer.end > cursor || buffer.error.is_some()).await;
+    /// Waits until the journal has passed the cursor, or cannot be read. With `keys`, it waits
+    /// until they change, for up to a few seconds, and moves the cursor past the other changes.
+    pub(super) async fn ready(mut self, keys: Option<Keys>) -> Self {
+        let woken = {
+            let mut buffer = lock(&self.buffer);
+            let is_ready = buffer.end > self.cursor || buffer.error.is_some();
+            (!is_ready).then(|| buffer.sleepers.add(keys.as_ref()))
+        };
+        // The sleep began with the buffer at or before the cursor, and ends before the first events
+        // for these keys are added. So none of them lies between the two cursors.
+        if let Some(woken) = woken
+            && let Ok(quiet_until) = woken.await
+        {
+            self.cursor = self.cursor.max(quiet_until);
+        }
         self
     }
 
     /// The next changes that `wanted` selects.
     pub(super) async fn read(&self, from: Cursor, wanted: &Watch) -> Result<Changes, WatchError> {
-        let buffered = self.buffer.borrow().read(from, &wanted.keys)?;
+        let buffered = lock(&self.buffer).read(from, &wanted.keys)?;
         // The buffer has no pages.
         if let Some((events, next)) = buffered.filter(|_| wanted.pages.is_none()) {
             let mut changes = Changes::default();
@@ -195,10 +220,31 @@ struct Buffer {
     bytes: usize,
     /// Why the shared poll has ended.
     error: Option<WatchError>,
+    sleepers: Sleepers,
+    /// The end at the last sweep.
+    swept: Cursor,
 }
 
 impl Buffer {
+    /// Begins anew at `start`. The changes before it are unknown, so they may concern anybody.
+    fn restart(&mut self, start: Cursor) {
+        self.sleepers.wake_all(self.end);
+        *self = Self { start, end: start, ..Self::default() };
+    }
+
+    /// Lets the sleepers advance their cursors, so that those in their heartbeats do not expire.
+    fn sweep(&mut self) {
+        if std::mem::replace(&mut self.swept, self.end) < self.end {
+            self.sleepers.wake_all(self.end);
+        } else {
+            self.sleepers.forget_ended();
+        }
+    }
+
     fn push(&mut self, changes: Changes, limit_bytes: usize) {
+        if changes.next != self.end {
+            self.sleepers.wake_for(&changes.events, self.end);
+        }
         while self.bytes > limit_bytes
             && let Some(oldest) = self.events.pop_front()
         {

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 
 use kvorum_cluster::DEFAULT_PAIR_BYTES;
 use kvorum_frontend::Outcome;
+use kvorum_frontend::memory::{Charge, Download, Upload};
 use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::Mutex;
@@ -19,7 +20,7 @@ use super::call_time::CallTime;
 use super::convert;
 use super::session::PART;
 use crate::api::Principal;
-use crate::api::data::{self, Unread};
+use crate::api::data;
 
 /// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;
@@ -66,7 +67,7 @@ pub(crate) async fn batch(
     time: CallTime,
     mut principal: Principal,
     turnstile: &Turnstile,
-) -> Result<(Vec<v1::Response>, Unread), Status> {
+) -> Result<(Vec<v1::Response>, Option<Download>), Status> {
     let count = operations.len();
     let mut waiting = Waiting { operations: operations.into(), outcome: Outcome::Rejected };
     if count > MAX_BATCH {
@@ -75,7 +76,9 @@ pub(crate) async fn batch(
             "a batch has at most {MAX_BATCH} operations, not {count}"
         )));
     }
-    let (mut collected, mut unread) = (Results::default(), Unread::default());
+    let _decoded = Charge::new(&data::allowance(), count * Upload::OPERATION_BYTES);
+    let mut collected = Results::default();
+    let mut unread: Option<Download> = None;
     let mut in_flight = VecDeque::new();
     // Number of operations that may still start in this turn.
     let mut part = if count <= SMALL_BATCH { SMALL_BATCH } else { 0 };
@@ -93,8 +96,12 @@ pub(crate) async fn batch(
             in_flight.push_back((bytes, Call::start(operation, time, &mut principal)));
         }
         let Some((bytes, call)) = in_flight.pop_front() else { break };
-        let (response, weight) = call.response().await;
-        unread.add(weight);
+        let (response, more) = call.response().await;
+        match (&mut unread, more) {
+            (Some(unread), Some(more)) => unread.set(unread.bytes() + more.bytes()),
+            (None, more) => unread = more,
+            (Some(_), None) => {}
+        }
         collected.add(bytes, response);
     }
     waiting.outcome = Outcome::Overloaded;

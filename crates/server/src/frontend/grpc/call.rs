@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvorum_frontend::coverage::Coverage;
+use kvorum_frontend::memory::Download;
 use kvorum_node::{FailureKind, RequestError};
 use kvorum_wire::{Priority, v1};
 use tokio::sync::oneshot;
@@ -10,7 +11,7 @@ use tokio::sync::oneshot;
 use super::call_time::CallTime;
 use super::{convert, journal};
 use crate::api::Principal;
-use crate::api::data::{self, CallReply, Counted, Unread};
+use crate::api::data::{self, CallReply, Counted};
 use crate::codec::client::error_to_wire;
 use crate::net::transit::Transit;
 
@@ -42,7 +43,7 @@ impl Call {
         Self { reply, coverage }
     }
 
-    pub(super) async fn response(self) -> (v1::Response, Unread) {
+    pub(super) async fn response(self) -> (v1::Response, Option<Download>) {
         if let Ok(CallReply { reply, unread }) = self.reply.await {
             let mut response = convert::reply_to_wire(reply);
             if let Some(coverage) = &self.coverage {
@@ -53,6 +54,6 @@ impl Call {
         let error =
             error_to_wire(RequestError::new(FailureKind::Indeterminate, "the node is stopping"));
         let result = Some(v1::response::Result::Error(error));
-        (v1::Response { id: 0, result }, Unread::default())
+        (v1::Response { id: 0, result }, None)
     }
 }

@@ -14,6 +14,7 @@ use kvorum_wire::{PRIORITY_HEADER, Priority};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
+use super::memory::CallMemory;
 use super::status;
 use crate::net::accept::ConnectionInfo;
 
@@ -80,13 +81,18 @@ impl CallTime {
     /// After a stall, first lets the connection read its backlog.
     pub(crate) async fn of_write<T>(request: &Request<T>) -> Self {
         let (header, backlog) = (Header::of(request), &ConnectionInfo::of(request).backlog);
-        let now = Instant::now();
+        // The client does not see a wait for memory, so its timeout has run meanwhile.
+        let now = Instant::now() - CallMemory::of(request).waited();
         let delayed_since = header.delayed_since.or_else(|| backlog.lock().delayed_since());
         if delayed_since.is_some() {
             backlog.catch_up().await;
         }
         let ends = header.ends(header.delayed_since.unwrap_or(header.read));
-        Self { arrived: delayed_since.unwrap_or(now), ends, priority: header.priority }
+        Self {
+            arrived: delayed_since.map_or(now, |since| since.min(now)),
+            ends,
+            priority: header.priority,
+        }
     }
 
     /// When an operation's `timeout_ms` starts. The client did not choose the default timeout, so a

@@ -38,7 +38,7 @@ where
             let response = self.grpc.call(request);
             return Box::pin(async move { Ok(response.await?.map(Body::new)) });
         };
-        let ConnectionInfo { remote, backlog } =
+        let ConnectionInfo { remote, backlog, .. } =
             request.extensions_mut().remove().expect("every request arrives on a `Connection`");
         let request = request.map(|body| body.map_err(BoxError::from).boxed_unsync());
         let response = Arc::clone(guest).respond(request, remote, backlog);

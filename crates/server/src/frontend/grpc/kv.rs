@@ -1,10 +1,13 @@
 //! The `Kv` service. A unary call runs as a session of one request.
 
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use kvorum_frontend::Outcome;
+use kvorum_frontend::memory::{ConnectionCharge, Download};
 use kvorum_record::ActorId;
 use kvorum_wire::{Priority, plain, v1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -17,11 +20,12 @@ use v1::response::Result as Answer;
 use super::batch::{Turnstile, batch};
 use super::call::Call;
 use super::call_time::{self, CallTime};
+use super::memory::CallMemory;
 use super::rules::principal;
 use super::session::SessionStream;
-use super::{chunks, convert, status, unread};
+use super::{chunks, convert, status};
 use crate::api::Principal;
-use crate::api::data::{self, Unread};
+use crate::api::data;
 use crate::api::watch::CHUNK_BYTES;
 use crate::net::accept::ConnectionInfo;
 use crate::net::arrivals::Arrivals;
@@ -33,6 +37,10 @@ const MAX_SCANS: usize = 32;
 const SCAN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a scan pauses if its connection has too much unread.
 const UNREAD_PAUSE: Duration = Duration::from_millis(50);
+/// A page that ends with an entry of the largest size.
+const LARGE_PAGE_BYTES: usize = 2 << 20;
+/// An idle session over gRPC, on top of its connection.
+const SESSION_BYTES: usize = 16 << 10;
 
 pub(crate) struct KvService {
     scans: Arc<Semaphore>,
@@ -57,7 +65,7 @@ impl KvService {
         operation: Operation,
         principal: Principal,
         priority: Priority,
-        first: Option<(Answer, Unread)>,
+        first: Option<(Answer, Option<Download>)>,
     ) -> Result<Response<ResponseStream<T>>, Status> {
         let permit = self.acquire_scan_permit().inspect_err(|_| {
             let scan = (kvorum_frontend::Operation::Scan, Some(convert::keyspace_of(&operation)));
@@ -82,30 +90,29 @@ async fn send_pages(
     mut operation: Operation,
     mut principal: Principal,
     priority: Priority,
-    first: Option<(Answer, Unread)>,
+    first: Option<(Answer, Option<Download>)>,
     out: &ChunkSender,
 ) -> Result<(), Status> {
     let mut has_begun = first.is_some();
-    if let Some((page, _unread)) = first {
-        send_page(page, out).await?;
+    if let Some((page, unread)) = first {
+        send_page(page, unread, out).await?;
     }
+    let probe = principal.remote().map(|remote| Download::new(&data::allowance(), remote.clone()));
+    let has_room = || probe.as_ref().is_none_or(|probe| probe.make_room(LARGE_PAGE_BYTES));
     while !out.is_closed() {
         // The client's deadline applies to the whole stream, not to each page.
         match call(operation.clone(), CallTime::unlimited(priority), &mut principal).await {
-            Ok((page, _unread)) => {
+            Ok((page, unread)) => {
                 has_begun = true;
                 let has_more = advance(&mut operation, &page);
-                send_page(page, out).await?;
+                send_page(page, unread, out).await?;
                 if !has_more {
                     break;
                 }
             }
-            // The pages of the connection's other scans are read or given up in time.
-            Err(status)
-                if status.code() == Code::ResourceExhausted
-                    && !Unread::has_room(principal.address()) =>
-            {
-                while !Unread::has_room(principal.address()) && !out.is_closed() {
+            // The other responses are read or given up in time.
+            Err(status) if status.code() == Code::ResourceExhausted && !has_room() => {
+                while !has_room() && !out.is_closed() {
                     sleep(UNREAD_PAUSE).await;
                 }
             }
@@ -122,7 +129,14 @@ async fn send_pages(
     Ok(())
 }
 
-async fn send_page(page: Answer, out: &ChunkSender) -> Result<(), Status> {
+async fn send_page(
+    page: Answer,
+    mut unread: Option<Download>,
+    out: &ChunkSender,
+) -> Result<(), Status> {
+    if let Some(unread) = &mut unread {
+        unread.offer();
+    }
     let mut encoded = Vec::new();
     match page {
         Answer::Scan(page) => chunks::append(&page, &mut encoded),
@@ -165,7 +179,7 @@ pub(super) async fn call(
     operation: Operation,
     time: CallTime,
     principal: &mut Principal,
-) -> Result<(Answer, Unread), Status> {
+) -> Result<(Answer, Option<Download>), Status> {
     let (response, unread) = Call::start(operation, time, principal).response().await;
     match response.result {
         Some(Answer::Error(error)) => Err(status::of_error(error)),
@@ -189,8 +203,9 @@ impl v1::kv_server::Kv for KvService {
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetResponse>, Status> {
         let (time, mut principal) = (CallTime::of_read(&request), principal(&request));
+        let memory = CallMemory::of(&request).clone();
         match call(Operation::Get(request.into_inner()), time, &mut principal).await? {
-            (Answer::Get(get), unread) => Ok(unread::counted(get, unread)),
+            (Answer::Get(get), unread) => Ok(memory.respond(get, unread)),
             _ => Err(unexpected()),
         }
     }
@@ -222,9 +237,10 @@ impl v1::kv_server::Kv for KvService {
         request: Request<v1::BatchGetRequest>,
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
         let (time, principal) = (CallTime::of_read(&request), principal(&request));
+        let memory = CallMemory::of(&request).clone();
         let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
         let (results, unread) = batch(gets, time, principal, &self.batches).await?;
-        Ok(unread::counted(v1::BatchGetResponse { results }, unread))
+        Ok(memory.respond(v1::BatchGetResponse { results }, unread))
     }
 
     async fn batch_put(
@@ -252,13 +268,14 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<Self::RangeStream>, Status> {
         let time = CallTime::of_read(&request);
         let mut principal = principal(&request);
+        let memory = CallMemory::of(&request).clone();
         let mut range = Operation::Range(request.into_inner());
         // Most ranges have one page. Like a get, it needs no task or permit.
         let (first, unread) = call(range.clone(), time, &mut principal).await?;
         if !advance(&mut range, &first) {
             let Answer::Range(page) = first else { return Err(unexpected()) };
             let only: Self::RangeStream = Box::pin(tokio_stream::once(Ok(page)));
-            return Ok(unread::counted(only, unread));
+            return Ok(memory.respond(only, unread));
         }
         self.stream_pages(range, principal, time.priority, Some((first, unread)))
     }
@@ -267,12 +284,39 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let connection = ConnectionInfo::of(&request).backlog.clone();
+        let ConnectionInfo { remote, backlog, .. } = ConnectionInfo::of(&request).clone();
         let principal = principal(&request);
         let priority = call_time::priority(request.metadata())?;
-        let requests = Arrivals::grpc(request.into_inner(), connection);
-        let mut session = SessionStream::open(principal, requests, self.process, priority);
-        session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
-        Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
+        let allowance = data::allowance();
+        let memory = CallMemory::of(&request);
+        // If the connections have used up their part, the session goes on counting as a call.
+        let idle = Some(ConnectionCharge::new(&allowance, SESSION_BYTES))
+            .filter(ConnectionCharge::fits)
+            .inspect(|_| memory.release());
+        let requests = Arrivals::client_grpc(memory.take_messages(), backlog);
+        let session = SessionStream::open(principal, requests, self.process, priority);
+        let (mut metadata, mut answers, _) = session.into_parts();
+        metadata.insert(plain::OFFER_HEADER, 1.into());
+
+        // A client that does not read keeps the transport from polling the session, and can fill
+        // the stream's window meanwhile. So the window counts until each next poll.
+        let window_bytes = allowance.limits.window;
+        let mut window = Download::new(&allowance, remote);
+        window.set(window_bytes);
+        window.offer();
+        let mut response = chunks::respond(stream::poll_fn(move |cx| {
+            let _idle = &idle;
+            window.set(0);
+            let answer = ready!(answers.poll_next_unpin(cx));
+            window.set(window_bytes);
+            window.offer();
+            Poll::Ready(answer.map(|answer| {
+                let mut encoded = Vec::new();
+                chunks::append(&answer?, &mut encoded);
+                Ok(encoded.into())
+            }))
+        }));
+        *response.metadata_mut() = metadata;
+        Ok(response)
     }
 }

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use kvorum_frontend::coverage::Coverage;
+use kvorum_frontend::memory::{Charge, Upload};
 use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{FailureKind, RequestError};
@@ -35,6 +36,11 @@ pub(crate) const PART: usize = 128;
 /// The maximum number of consecutive polls for which admitted requests wait for responses to be
 /// sent.
 const MAX_DEFERRALS: u8 = 2;
+/// The places that the queues of an idle session keep.
+const IDLE_CAPACITY: usize = 4;
+
+/// The errors for a message that is too large, has no memory, or is too slow.
+const UNRECEIVED: [Code; 3] = [Code::OutOfRange, Code::ResourceExhausted, Code::DeadlineExceeded];
 
 /// Decides when to start the next part of the admitted requests. Responses go first, and sending
 /// them requires yielding to other tasks. The wait is bounded, because there may always be more
@@ -77,6 +83,15 @@ fn answer_to_probe(is_ready: bool) -> RequestError {
     }
 }
 
+fn operations_in(request: &v1::Request) -> usize {
+    match &request.operation {
+        Some(v1::request::Operation::Transact(transaction)) => {
+            1 + transaction.conditions.len() + transaction.then.len() + transaction.otherwise.len()
+        }
+        _ => 1,
+    }
+}
+
 /// Encodes replies into the session's outbox.
 struct OutboxSink(Arc<Outbox<v1::Response>>);
 
@@ -107,6 +122,11 @@ pub(crate) struct SessionStream {
     /// By id, for the requests in flight that cross journals.
     coverages: BTreeMap<u64, Coverage>,
     incoming: Arrivals<v1::SessionRequest>,
+    /// The numbers of requests and of responses so far.
+    received: usize,
+    answered: usize,
+    /// The memory of each message, until `answered` reaches that number.
+    charges: VecDeque<(usize, Charge)>,
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the last message given to the transport. The next poll means that it has been
     /// sent.
@@ -116,8 +136,8 @@ pub(crate) struct SessionStream {
     anchor: Option<ClientAnchor>,
     /// The client will send no more.
     ended: bool,
-    /// The error for an oversized message, or for credentials that are no longer valid. It ends the
-    /// stream once all earlier requests have been answered.
+    /// The error for a message that was not received, or for credentials that are no longer valid.
+    /// It ends the stream once all earlier requests have been answered.
     error: Option<Status>,
 }
 
@@ -142,6 +162,9 @@ impl SessionStream {
             admitted: VecDeque::new(),
             coverages: BTreeMap::new(),
             incoming,
+            received: 0,
+            answered: 0,
+            charges: VecDeque::new(),
             outbox,
             sending: 0,
             turns: Turns::default(),
@@ -182,7 +205,7 @@ impl SessionStream {
         while !self.ended && self.outbox.bytes() == 0 {
             match Pin::new(&mut self.incoming).poll_next(cx) {
                 Poll::Ready(Some(Ok((message, arrived)))) => self.admit(message.requests, arrived),
-                Poll::Ready(Some(Err(status))) if status.code() == Code::OutOfRange => {
+                Poll::Ready(Some(Err(status))) if UNRECEIVED.contains(&status.code()) => {
                     (self.ended, self.error) = (true, Some(status));
                 }
                 Poll::Ready(Some(Err(status))) => return Err(status),
@@ -195,6 +218,13 @@ impl SessionStream {
 
     /// Reserves the requests of one message, which arrived at `arrived` or later.
     fn admit(&mut self, requests: Vec<v1::Request>, arrived: Instant) {
+        self.received += requests.len();
+        if let Some(mut charge) = self.incoming.take_charge().filter(|_| !requests.is_empty()) {
+            let operations: usize = requests.iter().map(operations_in).sum();
+            charge.set(charge.bytes() + operations * Upload::OPERATION_BYTES);
+            self.charges.push_back((self.received, charge));
+        }
+        self.admitted.reserve(requests.len().min(PART));
         self.session.turn(|turn| {
             let arrived_at = turn.time_of(arrived);
             for v1::Request { id, operation } in requests {
@@ -237,6 +267,18 @@ impl SessionStream {
                 }
             }
         });
+    }
+
+    /// Frees the memory of the oldest messages. Responses come in any order, but that only changes
+    /// which of the messages is counted.
+    fn on_responses(&mut self, count: usize) {
+        self.answered += count;
+        while self.charges.pop_front_if(|(received, _)| *received <= self.answered).is_some() {}
+        if self.answered == self.received {
+            self.admitted.shrink_to(IDLE_CAPACITY);
+            self.charges.shrink_to(IDLE_CAPACITY);
+            self.outbox.shrink();
+        }
     }
 
     fn is_finished(&self) -> bool {
@@ -284,6 +326,7 @@ impl Stream for SessionStream {
                     }
                 }
                 self.sending = waiting - self.outbox.bytes();
+                self.on_responses(responses.len());
                 self.turns.has_responded = true;
                 let anchor = self.anchor_to_offer();
                 Poll::Ready(Some(Ok(v1::SessionResponse { responses, anchor })))

@@ -9,8 +9,9 @@ use v1::response::Result as Answer;
 
 use super::call_time::CallTime;
 use super::kv::{call, unexpected};
+use super::memory::CallMemory;
 use super::rules::principal;
-use super::{chunks, journal, status, unread};
+use super::{chunks, journal, status};
 use crate::api::watch;
 use crate::net::outbox::ResponseStream;
 
@@ -27,8 +28,9 @@ impl v1::strong_server::Strong for StrongService {
         request: Request<v1::CompareAndSetRequest>,
     ) -> Result<Response<v1::CompareAndSetResponse>, Status> {
         let (time, mut principal) = (CallTime::of_write(&request).await, principal(&request));
+        let memory = CallMemory::of(&request).clone();
         match call(Operation::CompareAndSet(request.into_inner()), time, &mut principal).await? {
-            (Answer::CompareAndSet(compared), unread) => Ok(unread::counted(compared, unread)),
+            (Answer::CompareAndSet(compared), unread) => Ok(memory.respond(compared, unread)),
             _ => Err(unexpected()),
         }
     }
@@ -50,8 +52,9 @@ impl v1::strong_server::Strong for StrongService {
     ) -> Result<Response<v1::TransactResponse>, Status> {
         let time = CallTime::of_write(&request).await;
         let mut principal = principal(&request);
+        let memory = CallMemory::of(&request).clone();
         match call(Operation::Transact(request.into_inner()), time, &mut principal).await? {
-            (Answer::Transact(transacted), unread) => Ok(unread::counted(transacted, unread)),
+            (Answer::Transact(transacted), unread) => Ok(memory.respond(transacted, unread)),
             _ => Err(unexpected()),
         }
     }
@@ -61,10 +64,11 @@ impl v1::strong_server::Strong for StrongService {
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let principal = principal(&request);
-
+        let memory = CallMemory::of(&request).clone();
         let request = journal::watch_from_wire(request.into_inner()).map_err(status::of_failure)?;
         let started = watch::start(principal, request, self.stopped.clone()).await;
         let batches = ReceiverStream::new(started.map_err(status::of_watch)?);
+        memory.release();
         Ok(chunks::respond(batches.map(|chunk| chunk.map_err(status::of_watch))))
     }
 }

@@ -3,11 +3,12 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::task::{Context, Poll};
 
 use kvorum_frontend::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
 use kvorum_frontend::remote::{Closed, Remote};
-use kvorum_frontend::socket::Socket;
+use kvorum_frontend::socket::{Socket, poll_read_at_most};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,6 +19,10 @@ use super::{Accepted, PREFACE, Permit};
 use crate::net::handshake::Opened;
 use crate::net::meter::Meter;
 
+/// What a connection reads before its calls get a turn. The HTTP/2 library queues all that it has
+/// read, so without that no call could reserve memory, or be refused, before its windows are full.
+const TURN_BYTES: usize = 16 << 10;
+
 /// A connection on its shard thread. It counts against the limit until it is dropped.
 pub(crate) struct Connection {
     stream: Socket,
@@ -26,6 +31,8 @@ pub(crate) struct Connection {
     /// The rest of the already consumed preface, which is replayed before the stream is read.
     preface: &'static [u8],
     backlog: SharedBacklog,
+    /// What has been read since the last pause.
+    turn_bytes: usize,
     _permit: Permit,
 }
 
@@ -34,6 +41,8 @@ pub(crate) struct Connection {
 pub(crate) struct ConnectionInfo {
     pub(crate) remote: Remote,
     pub(crate) backlog: SharedBacklog,
+    /// The number of its calls that have not ended.
+    pub(crate) calls: Arc<AtomicUsize>,
 }
 
 impl ConnectionInfo {
@@ -103,7 +112,7 @@ impl Connection {
         let Accepted { opened, permit, preface, .. } = accepted;
         let Opened { socket, remote, closed, .. } = opened;
         let preface = preface.map_or(&[][..], |preface| preface);
-        Self { stream: socket, remote, closed, preface, backlog, _permit: permit }
+        Self { stream: socket, remote, closed, preface, backlog, turn_bytes: 0, _permit: permit }
     }
 }
 
@@ -111,7 +120,11 @@ impl Connected for Connection {
     type ConnectInfo = ConnectionInfo;
 
     fn connect_info(&self) -> ConnectionInfo {
-        ConnectionInfo { remote: self.remote.clone(), backlog: self.backlog.clone() }
+        ConnectionInfo {
+            remote: self.remote.clone(),
+            backlog: self.backlog.clone(),
+            calls: Arc::default(),
+        }
     }
 }
 
@@ -128,8 +141,16 @@ impl AsyncRead for Connection {
             self.preface = later;
             return Poll::Ready(Ok(()));
         }
+        let earlier = std::mem::take(&mut self.turn_bytes);
+        if earlier >= TURN_BYTES {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let before = buf.filled().len();
-        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let polled = poll_read_at_most(&mut self.stream, cx, buf, TURN_BYTES - earlier);
+        if polled.is_ready() {
+            self.turn_bytes = earlier + buf.filled().len() - before;
+        }
         let mut backlog = self.backlog.lock();
         backlog.record_read(None, || buf.filled().len() - before);
         backlog.check_drained(|| !self.stream.has_unread_bytes());

@@ -98,7 +98,8 @@ fn describe(
     connection.requests_per_second = traffic.requests_per_second;
     connection.bytes_in_per_second = traffic.bytes_in_per_second;
     connection.bytes_out_per_second = traffic.bytes_out_per_second;
-    connection.unread_bytes = traffic.blocked_bytes.max(activity.unread_bytes as u64);
+    let unread_bytes = activity.unread_bytes.max(traffic.remote.unread_bytes());
+    connection.unread_bytes = traffic.blocked_bytes.max(unread_bytes as u64);
     connection.waits_for = waits_for.name().to_owned();
     connection.key = key;
     connection.waited = activity.waited;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_cluster::{DEFAULT_PAIR_BYTES, Now, View};
+use kvorum_frontend::memory::{Allowance, Download, SMALL_MESSAGE_BYTES};
 use kvorum_frontend::{
     Activity, KeySample, Part, RefusalKind, Reply, ReplySink, RequestKind, Right, Wait,
 };
@@ -24,7 +25,6 @@ use tokio::sync::oneshot;
 use super::ShardLoop;
 use super::counting::Counting;
 use super::hot_keys::{Access, KeySampler, Sampled};
-use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 use crate::runtime::usage::{Client, Port, Recorder, Started};
 
@@ -37,8 +37,11 @@ const SESSION_BYTES: usize = 10 << 20;
 /// The size of a scan page, not counting its last entry.
 const SCAN_BYTES: usize = 256 << 10;
 const STOPPING: &str = "this node is stopping; try another node";
-const UNREAD: &str =
-    "too many responses are waiting to be read; read them, or send fewer requests at a time";
+/// A session's unread replies count in multiples of this, so that small ones touch no shared
+/// counter.
+const UNREAD_STEP_BYTES: usize = 4 << 10;
+/// Up to this size they count twice, for their places in the queue and their encoded form.
+const ENCODED_BYTES: usize = 2 << 20;
 
 /// Unique within the process. The top 16 bits are the index of the session's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,11 +53,11 @@ pub(crate) trait ReplyObserver: Send + Sync {
     fn on_reply(&self, response: &ClientResponse);
 }
 
-/// The reply to a single call, which counts against the thread's memory until `unread` is dropped.
+/// The reply to a single call, which counts against the node's memory until `unread` is dropped.
 #[derive(Debug)]
 pub(crate) struct CallReply {
     pub(crate) reply: Reply,
-    pub(crate) unread: Unread,
+    pub(crate) unread: Option<Download>,
 }
 
 /// A request that was admitted and has not started yet.
@@ -72,8 +75,8 @@ pub(crate) struct Ticket {
 /// The receiver of a session's replies.
 pub(crate) enum Destination {
     Stream(Box<dyn ReplySink>, Port),
-    /// A session of one request, with the address of its connection.
-    Call(oneshot::Sender<CallReply>, Option<SocketAddr>),
+    /// A session of one request.
+    Call(oneshot::Sender<CallReply>),
     /// A session of one request, which lives on the thread that owns the key.
     Trace(oneshot::Sender<Traced>),
 }
@@ -82,7 +85,7 @@ pub(crate) struct Sessions {
     thread: ShardIndex,
     open: BTreeMap<u64, Session>,
     opened: u64,
-    pub(super) unread: UnreadBytes,
+    pub(crate) allowance: Arc<Allowance>,
     pub(super) counting: Counting,
     pub(super) keys: KeySampler,
 }
@@ -93,7 +96,35 @@ struct Session {
     /// Indexed by [`ClientRef::request`].
     pending: Slab<Pending>,
     reserved_bytes: usize,
-    unread_bytes: usize,
+    /// Only for a stream whose replies no account counts.
+    unread: Option<Unread>,
+}
+
+/// The replies of a session that have not been sent.
+struct Unread {
+    weight: usize,
+    download: Download,
+}
+
+impl Unread {
+    fn bytes_for(weight: usize) -> usize {
+        let bytes = weight + weight.min(ENCODED_BYTES);
+        bytes - bytes % UNREAD_STEP_BYTES
+    }
+
+    fn has_room_for(&self, weight: usize) -> bool {
+        let more = Self::bytes_for(self.weight + weight) - self.download.bytes();
+        more == 0 || self.download.make_room(more.min(weight))
+    }
+
+    fn set(&mut self, weight: usize) {
+        self.weight = weight;
+        let bytes = Self::bytes_for(weight);
+        if bytes != self.download.bytes() {
+            self.download.set(bytes);
+            self.download.offer();
+        }
+    }
 }
 
 /// A request that has had no reply yet.
@@ -128,10 +159,10 @@ impl Pending {
 }
 
 impl Sessions {
-    pub(super) fn new(thread: ShardIndex, recorder: Recorder) -> Self {
-        let (unread, counting) = (UnreadBytes::default(), Counting::new(recorder));
+    pub(super) fn new(thread: ShardIndex, recorder: Recorder, allowance: Arc<Allowance>) -> Self {
+        let counting = Counting::new(recorder);
         let keys = KeySampler::new(thread.0.into());
-        Self { thread, open: BTreeMap::new(), opened: 0, unread, counting, keys }
+        Self { thread, open: BTreeMap::new(), opened: 0, allowance, counting, keys }
     }
 
     /// The number of requests of this thread's clients that have had no reply yet.
@@ -142,11 +173,15 @@ impl Sessions {
     pub(crate) fn open(&mut self, destination: Destination, client: Client) -> SessionId {
         let id = u64::from(self.thread.0) << 48 | self.opened;
         self.opened += 1;
-        if let Destination::Stream(_, port) = destination {
-            self.counting.recorder.session_opened(port);
+        let mut unread = None;
+        if let Destination::Stream(sink, port) = &destination {
+            self.counting.recorder.session_opened(*port);
+            if !sink.has_account() {
+                unread = self.download(&client).map(|download| Unread { weight: 0, download });
+            }
         }
         let (client, pending) = (Rc::new(client), Slab::new());
-        let session = Session { destination, client, pending, reserved_bytes: 0, unread_bytes: 0 };
+        let session = Session { destination, client, pending, reserved_bytes: 0, unread };
         self.open.insert(id, session);
         SessionId(id)
     }
@@ -154,7 +189,6 @@ impl Sessions {
     /// All tickets of the session must have been submitted or failed.
     pub(crate) fn close(&mut self, id: SessionId) {
         let Some(session) = self.open.remove(&id.0) else { return };
-        self.unread.release(session.unread_bytes);
         if let Destination::Stream(_, port) = session.destination {
             self.counting.recorder.session_closed(port);
         }
@@ -173,13 +207,9 @@ impl Sessions {
 
     pub(super) fn activities(&self, now: Duration) -> BTreeMap<SocketAddr, Activity> {
         let mut activities: BTreeMap<SocketAddr, Activity> = BTreeMap::new();
-        for (address, bytes) in self.unread.by_caller() {
-            activities.entry(address).or_default().unread_bytes = bytes;
-        }
         for session in self.open.values() {
             let Some(address) = session.client.address() else { continue };
             let activity = activities.entry(address).or_default();
-            activity.unread_bytes += session.unread_bytes;
             for (_, pending) in &session.pending {
                 activity.waits_for = Wait::Cluster;
                 let waited = pending.counted.map(|started| now.saturating_sub(started.at));
@@ -190,9 +220,8 @@ impl Sessions {
     }
 
     pub(crate) fn mark_sent(&mut self, id: SessionId, weight: usize) {
-        if let Some(session) = self.open.get_mut(&id.0) {
-            session.unread_bytes -= weight;
-            self.unread.release(weight);
+        if let Some(Session { unread: Some(unread), .. }) = self.open.get_mut(&id.0) {
+            unread.set(unread.weight - weight);
         }
     }
 
@@ -216,12 +245,17 @@ impl Sessions {
         }
     }
 
+    /// The node's own requests have none, because their callers bound them.
+    fn download(&self, client: &Client) -> Option<Download> {
+        Some(Download::new(&self.allowance, client.remote.clone()?))
+    }
+
     /// Whether this is a single call on a connection that has too much unread.
     fn is_slow_caller(&self, id: SessionId) -> bool {
         matches!(
             self.open.get(&id.0),
-            Some(Session { destination: Destination::Call(_, caller), .. })
-                if !self.unread.call_fits(*caller, 0)
+            Some(Session { destination: Destination::Call(_), client, .. })
+                if self.download(client).is_some_and(|it| !it.make_room(SMALL_MESSAGE_BYTES))
         )
     }
 
@@ -248,7 +282,6 @@ impl Sessions {
         partitions: u32,
         steps: Vec<TraceStep>,
     ) {
-        let sessions = self.open.len();
         let Some(session) = self.open.get_mut(&to.session) else {
             return self.counting.on_orphan_reply(to, &response);
         };
@@ -283,27 +316,21 @@ impl Sessions {
             placement,
         };
         if let Destination::Stream(sink, _) = &mut session.destination {
-            let has_data = matches!(
-                reply.response,
-                ClientResponse::Value { .. } | ClientResponse::Page { .. }
-            );
-            let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);
-            if has_data && !fits() {
-                reject_unread(&mut reply);
+            if let Some(unread) = &mut session.unread {
+                if has_read_data(&reply) && !unread.has_room_for(reply.weight) {
+                    reject_unread(&mut reply);
+                }
+                unread.set(unread.weight + reply.weight);
             }
-            session.unread_bytes += reply.weight;
-            self.unread.add(reply.weight);
             self.counting.on_reply(counted, &reply.response, refusal, &session.client);
             return sink.send(reply);
         }
         let Some(session) = self.open.remove(&to.session) else { return };
         match session.destination {
-            Destination::Call(sender, caller) => {
-                let unread = self.hold_for_call(caller, &mut reply);
+            Destination::Call(sender) => {
+                let unread = self.hold_for_call(&session.client, &mut reply);
                 self.counting.on_reply(counted, &reply.response, refusal, &session.client);
-                if let Err(mut abandoned) = sender.send(CallReply { reply, unread }) {
-                    self.unread.release_call(&mut abandoned.unread);
-                }
+                drop(sender.send(CallReply { reply, unread }));
             }
             Destination::Trace(sender) => {
                 drop(sender.send(Traced { response: reply.response, steps }));
@@ -313,30 +340,35 @@ impl Sessions {
     }
 
     /// Accounts for the memory of the reply to a single call, or replaces it with a rejection.
-    fn hold_for_call(&mut self, caller: Option<SocketAddr>, reply: &mut Reply) -> Unread {
-        match reply.response {
-            ClientResponse::Outcome(_) => self.unread.count_call(caller, reply.weight),
-            // The number of streaming scans is limited instead.
-            ClientResponse::Page { .. } if reply.kind == RequestKind::Scan => Unread::default(),
-            ClientResponse::Value { .. } | ClientResponse::Page { .. } => {
-                self.unread.add_call(caller, reply.weight).unwrap_or_else(|| {
-                    reject_unread(reply);
-                    Unread::default()
-                })
-            }
-            _ => Unread::default(),
+    fn hold_for_call(&self, client: &Client, reply: &mut Reply) -> Option<Download> {
+        if !has_read_data(reply) && !matches!(reply.response, ClientResponse::Outcome(_)) {
+            return None;
         }
+        let mut download = self.download(client)?;
+        if has_read_data(reply) && !download.make_room(reply.weight) {
+            reject_unread(reply);
+            return None;
+        }
+        download.set(reply.weight);
+        Some(download)
     }
 }
 
+/// Whether a reply may be replaced with a rejection. The outcome of an update may not, because the
+/// client must learn that it was applied.
+fn has_read_data(reply: &Reply) -> bool {
+    matches!(reply.response, ClientResponse::Value { .. } | ClientResponse::Page { .. })
+}
+
 fn reject_unread(reply: &mut Reply) {
-    reply.response = ClientResponse::Failed(RequestError::new(FailureKind::Overloaded, UNREAD));
+    let rejection = RequestError::new(FailureKind::Overloaded, Download::REFUSAL);
+    reply.response = ClientResponse::Failed(rejection);
     reply.weight = weight(&reply.response);
 }
 
 impl ShardLoop {
     /// Admits a request that writes an entry of `bytes`, or replies with a rejection. Replies above
-    /// the default entry size are not reserved: they are limited when they arrive (`unread.rs`).
+    /// the default entry size are not reserved: they are limited when they arrive.
     /// For a range, `bytes` is the expected size of its rows.
     pub(crate) fn reserve(
         &mut self,
@@ -364,7 +396,7 @@ impl ShardLoop {
             && self.sessions.is_slow_caller(session)
         {
             // Its reply may be large, and cannot be rejected later.
-            RequestError::new(FailureKind::Overloaded, UNREAD)
+            RequestError::new(FailureKind::Overloaded, Download::REFUSAL)
         } else {
             let arrived = counted.map_or(now, |started| started.at);
             return Some(Ticket { from, reserved_at: now, arrived, are_keys_reported: false });

@@ -39,6 +39,7 @@ pub(crate) fn start(
     let shared = Shared {
         usage: Arc::clone(&parts.usage),
         big_keys: Arc::clone(&parts.big_keys),
+        allowance: Arc::clone(&services.allowance),
         me: parts.process.identity.node(),
         clock: parts.process.clock,
         engine: Arc::clone(&parts.store.engine),

@@ -1,7 +1,7 @@
-use std::mem::ManuallyDrop;
 use std::sync::mpsc;
 
 use kvorum_frontend::Outcome;
+use kvorum_frontend::remote::Remote;
 use kvorum_node::strong;
 use kvorum_record::{ActorId, Record};
 use kvorum_vclock::{Dot, Timestamp};
@@ -9,7 +9,11 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::*;
 
 fn sessions() -> Sessions {
-    Sessions::new(ShardIndex(0), Recorder::detached())
+    Sessions::new(ShardIndex(0), Recorder::detached(), Allowance::new(128 << 20))
+}
+
+fn client() -> Client {
+    Client { remote: Some(Remote::detached(None, false, None)), user: None }
 }
 
 fn started(kind: RequestKind) -> Started {
@@ -41,8 +45,7 @@ fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
 #[test]
 fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
-    let session =
-        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
+    let session = sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), client());
     let mut is_delivered = |kind| {
         respond(&mut sessions, session, kind);
         replies.recv().unwrap().response.record().is_some()
@@ -54,8 +57,7 @@ fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
 #[test]
 fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
-    let session =
-        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
+    let session = sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), client());
     (0..64).for_each(|_| respond(&mut sessions, session, RequestKind::Get));
     let seen = replies.try_iter().map(|reply| match reply.response {
         ClientResponse::Failed(_) => Outcome::Overloaded,
@@ -69,8 +71,7 @@ fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
 #[test]
 fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
     let (mut sessions, (sink, _replies)) = (sessions(), mpsc::channel());
-    let session =
-        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
+    let session = sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), client());
     let requests = [Some(started(RequestKind::Put)), None].map(|counted| {
         sessions.register(session, Pending::new(0, RequestKind::Put, 0, counted)).unwrap().0
     });
@@ -87,13 +88,16 @@ fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
 #[test]
 fn a_caller_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
     let mut sessions = sessions();
+    let remote = client().remote;
+    let mut unread = Vec::new();
     let mut call = |kind| {
         let (sender, mut receiver) = oneshot::channel();
-        let session = sessions.open(Destination::Call(sender, None), Client::default());
+        let client = Client { remote: remote.clone(), user: None };
+        let session = sessions.open(Destination::Call(sender), client);
         let is_slow = sessions.is_slow_caller(session);
         respond(&mut sessions, session, kind);
-        // Dropping would look for a shard loop, and this thread has none.
-        let reply = ManuallyDrop::new(receiver.try_recv().unwrap());
+        let reply = receiver.try_recv().unwrap();
+        unread.push(reply.unread);
         (reply.reply.response.record().is_some(), is_slow)
     };
     assert!(!(0..64).all(|_| call(RequestKind::Get).0));
