@@ -137,8 +137,10 @@ def prepare_large_elements(client: RedisClient, inputs: Inputs) -> None:
 
 
 def prepare_sketches(client: RedisClient, inputs: Inputs) -> None:
-    for key, count in [("p", inputs.n), ("q", inputs.n // 2), ("sparse", inputs.n // 100)]:
-        fill(client, f"PFADD {key}", ([name] for name in inputs.names(count)))
+    # `p` and `q` must be dense at any n, or the change of form would look like growth.
+    counts = {"p": inputs.n + 5000, "q": inputs.n // 2 + 5000, "sparse": inputs.n // 100}
+    for key, count in counts.items():
+        fill(client, f"PFADD {key}", ([name] for name in inputs.names(count, among=2 * count)))
 
 
 def prepare_places(client: RedisClient, inputs: Inputs) -> None:
