@@ -10,7 +10,7 @@ use crate::harness::{Cluster, SmallDisk, wait_for};
 
 const VALUE_BYTES: usize = 4000;
 
-/// Writes a TSV file of about this size, with the keys `k0`, `k1`, ... and incompressible values.
+/// Writes a TSV file of about this size, with the keys `k0`, `k1`, ... and random values.
 fn pairs(cluster: &Cluster, mebibytes: usize) -> String {
     let (mut text, mut state) = (String::new(), 1_u64);
     for key in 0..(mebibytes << 20) / VALUE_BYTES {
@@ -44,7 +44,8 @@ impl Full {
         let cluster = Cluster::single_in(directory.path(), &flags);
         cluster.run("n1", &["put", "small", "v"]);
         cluster.run("n1", &[&["keyspace", "create", "big"], keyspace].concat());
-        let file = pairs(&cluster, mebibytes);
+        // Each letter has five random bits, and value tables store little more than those.
+        let file = pairs(&cluster, 2 * mebibytes);
         // On a slow machine, a write may time out before the disk is full.
         let printed = wait_for("the import is rejected", || {
             let import = cluster.kvctl("n1", &["import", "-k", "big", &file]);
