@@ -40,6 +40,8 @@ pub enum Mutant {
     EvictBeforeLocal,
     /// A scan misses the rows that are flushed, and leave memory, while it is in flight.
     EvictDuringScan,
+    /// A flush writes a row into a gap, and later scans still skip that gap.
+    KeepFilledGap,
     /// An entry's register is used again before a head records its delete.
     ReuseSlotEarly,
     /// A range read returns the stored rows without the unflushed changes.
@@ -374,6 +376,7 @@ impl Mutant {
         Self::EvictNewer,
         Self::EvictBeforeLocal,
         Self::EvictDuringScan,
+        Self::KeepFilledGap,
         Self::ReuseSlotEarly,
         Self::BypassJournal,
         Self::KeepAbortedWrites,

@@ -238,6 +238,9 @@ mod acceptance {
         ok([command("ZADD z@", 70_000, "# #"), each(3, "ZREVRANGE z@ 0 -1 WITHSCORES")].concat());
         ok(each(1, "ZUNION 2 z0 z1 WITHSCORES"));
 
+        refused(transaction(each(250, "COMMAND")), "exceeds the limit");
+        ok(transaction(each(15, "COMMAND DOCS")));
+
         ok(each(2, "EVAL return(('x'):rep(1e4):rep(400)) 0"));
         let greedy = "EVAL local/t={}for/i=1,1e9/do/t[i]=('x'):rep(1e4)..i/end 0";
         refused(vec![greedy.replace('/', "--[[]]")], "memory limit");

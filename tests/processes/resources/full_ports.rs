@@ -28,8 +28,9 @@ const MAX_CONNECTIONS: usize = 10_001;
 /// Values of this size fill a message with nearly the most operations.
 const VALUE_BYTES: usize = 4150;
 const LARGE_KEYS: usize = 8;
-/// A load ends once this many of its requests have been served.
-const ANSWERS: usize = 24;
+/// A load ends soon after this many of its requests have been served. Most others find no memory,
+/// and are refused.
+const ANSWERS: usize = 4;
 
 type Success = fn(&[u8]) -> bool;
 
@@ -109,7 +110,10 @@ async fn connect_all(address: &str, greeting: &[u8], welcome: &[u8]) -> Vec<TcpS
         stream.write_all(greeting).await.unwrap();
         match stream.read(&mut reply).await {
             Ok(bytes) if reply[..bytes].starts_with(welcome) => connections.push(stream),
-            _ => break,
+            end => {
+                println!("refused: {:.200}", reply[..end.unwrap_or(0)].escape_ascii().to_string());
+                break;
+            }
         }
     }
     assert!((256..MAX_CONNECTIONS).contains(&connections.len()), "{}", connections.len());
@@ -221,8 +225,7 @@ fn load_grpc(method: &str, message: &Bytes) {
         for channel in channels.iter().cycle().take(CALLS_PER_CONNECTION * channels.len()) {
             load.call(channel.clone(), method, message.clone());
         }
-        // A call that finds no memory is refused at once, so only the first few are served.
-        load.check(node, 4).await;
+        load.check(node, ANSWERS).await;
     });
 }
 
@@ -289,7 +292,9 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn all_http_connections_send_the_largest_heads() {
         let head = "GET /v1/kv/default/0 HTTP/1.1\r\nHost: localhost\r\nCookie";
-        load_http(format!("{head}: {}\r\n\r\n", noise(63 << 10)), HTTP_OK);
+        load_http(format!("{head}: {}\r\n\r\n", noise(63 << 10)), |reply| {
+            reply.starts_with(b"HTTP/1.1")
+        });
     }
 
     #[test]

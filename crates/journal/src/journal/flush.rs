@@ -339,7 +339,7 @@ impl<C> Journal<C> {
         let (mut bytes, mut cost) = (0, 0);
         for (key, row) in self.flushing.rows()[start..].iter().take(MAX_STEP_ROWS) {
             records.push((key.clone(), row.as_deref().map(encode)));
-            if row.is_some() {
+            if row.is_some() && !self.config.omits(Mutant::KeepFilledGap) {
                 self.gaps.fill(key, &self.config);
             }
             let row_bytes = weight(key, row.as_deref());

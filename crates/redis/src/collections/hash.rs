@@ -48,8 +48,7 @@ fn hget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hgetall(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = Stored::whole(slot, Kind::Hash)?;
-    slot.budget().fit::<(Reply, Reply)>(hash.len())?;
+    let hash = Stored::whole_for_reply(slot, Kind::Hash, 2)?;
     Ok(Reply::Map(hash.items().map(|item| hash.pair(item)).collect()))
 }
 
@@ -137,8 +136,7 @@ fn hstrlen(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hvals(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = Stored::whole(slot, Kind::Hash)?;
-    slot.budget().fit::<Reply>(hash.len())?;
+    let hash = Stored::whole_for_reply(slot, Kind::Hash, 1)?;
     Ok(Reply::Array(hash.items().map(|item| hash.bulk(item.value)).collect()))
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::arguments::{End, at_least, is, magnitude, multi_pop, negatable};
 use super::arguments::{first_existing, pop_count, positions, timeout};
 use super::encoding::Item;
-use super::stored::Stored;
+use super::stored::{Stored, beside_replies};
 use crate::number::parse_integer;
 use crate::table::{Command, Keys};
 use crate::{Error, Key, KeySet, Kind, Reply};
@@ -168,8 +168,7 @@ fn lrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (first, last) = (parse_integer(&args[2])?, parse_integer(&args[3])?);
     let mut list = read(slot)?;
     let range = positions(first, last, list.len());
-    slot.budget().fit::<Reply>(range.len())?;
-    list.load_ranks(slot, range.clone())?;
+    beside_replies(slot, range.len(), |slot| list.load_ranks(slot, range.clone()))?;
     Ok(list.list(list.range(range).map(|element| element.item), false))
 }
 

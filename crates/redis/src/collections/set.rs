@@ -91,8 +91,7 @@ fn sismember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn smembers(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    let set = Stored::whole(slot, Kind::Set)?;
-    slot.budget().fit::<Reply>(set.len())?;
+    let set = Stored::whole_for_reply(slot, Kind::Set, 1)?;
     Ok(Reply::Set(set.items().map(|item| set.bulk(item.name)).collect()))
 }
 

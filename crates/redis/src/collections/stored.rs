@@ -37,6 +37,20 @@ pub(crate) struct Stored {
     header_size: usize,
 }
 
+/// Runs `load` with the memory that `count` replies leave. A result that is too large for both is
+/// then refused before its pages are read.
+pub(super) fn beside_replies(
+    slot: &mut Key<'_>,
+    count: usize,
+    load: impl FnOnce(&mut Key<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let bytes = count.saturating_mul(size_of::<Reply>());
+    slot.budget().reserve(bytes)?;
+    let loaded = load(slot);
+    slot.budget().resize(bytes, 0)?;
+    loaded
+}
+
 impl Stored {
     /// Loads no elements.
     pub(super) fn read(slot: &mut Key<'_>, kind: Kind) -> Result<Self, Error> {
@@ -53,6 +67,18 @@ impl Stored {
     pub(crate) fn whole(slot: &mut Key<'_>, kind: Kind) -> Result<Self, Error> {
         let mut stored = Self::read(slot, kind)?;
         stored.load(|root| trees::whole(root, slot))?;
+        Ok(stored)
+    }
+
+    /// Loads all elements, each of which will make this many `replies`.
+    pub(super) fn whole_for_reply(
+        slot: &mut Key<'_>,
+        kind: Kind,
+        replies: usize,
+    ) -> Result<Self, Error> {
+        let mut stored = Self::read(slot, kind)?;
+        let count = stored.len() * replies;
+        beside_replies(slot, count, |slot| stored.load(|root| trees::whole(root, slot)))?;
         Ok(stored)
     }
 

@@ -198,6 +198,21 @@ fn a_large_reply_is_refused_before_any_page_is_read() {
 }
 
 #[test]
+fn elements_that_fit_only_without_their_replies_are_not_read() {
+    let elements: String = (0..4000).map(|number| format!(" {number:040}")).collect();
+    for (write, read) in [("RPUSH", "LRANGE k 0 -1"), ("SADD", "SMEMBERS k")] {
+        let mut disk = Disk::default();
+        disk.run(&format!("{write} k{elements}"));
+        disk.page_reads = 0;
+        // The elements and the replies each need about 160 kB.
+        let mut budget = Budget::FULL.with_memory(280_000);
+        assert_eq!(disk.try_run(read, &mut budget), Err(Interruption::Exhausted), "{read}");
+        assert_eq!(disk.page_reads, 0, "{read}");
+        assert!(disk.try_run(read, &mut Budget::FULL.with_memory(440_000)).is_ok(), "{read}");
+    }
+}
+
+#[test]
 fn a_large_sample_is_in_random_order_and_reads_few_pages_twice() {
     let mut disk = Disk::default();
     disk.run(&format!("ZADD k{}", pairs(3000)));

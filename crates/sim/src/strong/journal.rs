@@ -86,6 +86,10 @@ impl SimConfig {
         if self.seed % 4 == 1 {
             config.slice_rows = 2;
         }
+        // In others, scans skip every tombstone that they have seen before.
+        if self.seed % 4 == 2 {
+            config.min_gap_tombstones = 1;
+        }
         if matches!(strong.scenario, Some(StrongScenario::SlowLeaderDisk | StrongScenario::Pairs)) {
             config.entry_bytes = 8 << 10;
             return Some(config);

@@ -8,7 +8,7 @@ use super::bounds::{Bounds, By};
 use super::read;
 use crate::collections::arguments::{End, is};
 use crate::collections::splice::store;
-use crate::collections::stored::Stored;
+use crate::collections::stored::{Stored, beside_replies};
 use crate::number::parse_integer;
 use crate::{Error, Key, KeySet, Kind, Reply};
 
@@ -141,7 +141,7 @@ impl<'a> Query<'a> {
             (Bounds::Values(..), End::Tail) => end - offset - count..end - offset,
         };
         slot.budget().fit::<[Reply; 3]>(ranks.len())?;
-        set.load_ranks(slot, ranks.clone())?;
+        beside_replies(slot, ranks.len(), |slot| set.load_ranks(slot, ranks.clone()))?;
         Ok(ranks)
     }
 }
