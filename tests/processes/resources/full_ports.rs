@@ -28,9 +28,8 @@ const MAX_CONNECTIONS: usize = 10_001;
 /// Values of this size fill a message with nearly the most operations.
 const VALUE_BYTES: usize = 4150;
 const LARGE_KEYS: usize = 8;
-/// A load ends soon after this many of its requests have been served. Most others find no memory,
-/// and are refused.
-const ANSWERS: usize = 4;
+/// How long a load goes on after its first request has been served.
+const LOAD_TIME: Duration = Duration::from_secs(10);
 
 type Success = fn(&[u8]) -> bool;
 
@@ -51,7 +50,7 @@ fn full_node() -> Cluster {
     let lines =
         |count, value: &str| String::from_iter((0..count).map(|n| format!("{n}\t{value}\n")));
     run(&["keyspace", "create", "large", "--max-pair", "1MiB"], "");
-    run(&["keyspace", "create", "db0"], "");
+    run(&["keyspace", "create", "db0", "--mode", "strong", "--placement", "single"], "");
     run(&["-k", "large", "import", "-"], &lines(LARGE_KEYS, &noise(1_000_000)));
     run(&["import", "-"], &lines(6000, &noise(10_000)));
     block_on(async {
@@ -110,10 +109,7 @@ async fn connect_all(address: &str, greeting: &[u8], welcome: &[u8]) -> Vec<TcpS
         stream.write_all(greeting).await.unwrap();
         match stream.read(&mut reply).await {
             Ok(bytes) if reply[..bytes].starts_with(welcome) => connections.push(stream),
-            end => {
-                println!("refused: {:.200}", reply[..end.unwrap_or(0)].escape_ascii().to_string());
-                break;
-            }
+            _ => break,
         }
     }
     assert!((256..MAX_CONNECTIONS).contains(&connections.len()), "{}", connections.len());
@@ -168,8 +164,7 @@ impl Load {
             while self.served.load(Ordering::Relaxed) < answers {
                 sleep(Duration::from_millis(50)).await;
             }
-            // The node goes on with the other requests meanwhile.
-            sleep(Duration::from_secs(3)).await;
+            sleep(LOAD_TIME).await;
         };
         let is_served = timeout(3 * WAIT_TIMEOUT, progress).await.is_ok();
         let peak = node.peak_mib();
@@ -194,7 +189,7 @@ fn load_port(
         for (stream, request) in connections.into_iter().zip(requests.iter().cycle()) {
             load.send(stream, request.clone(), success);
         }
-        load.check(node, ANSWERS).await;
+        load.check(node, 1).await;
     });
 }
 
@@ -225,7 +220,7 @@ fn load_grpc(method: &str, message: &Bytes) {
         for channel in channels.iter().cycle().take(CALLS_PER_CONNECTION * channels.len()) {
             load.call(channel.clone(), method, message.clone());
         }
-        load.check(node, ANSWERS).await;
+        load.check(node, 1).await;
     });
 }
 
