@@ -27,6 +27,8 @@ const JOURNAL_DIVISOR: u64 = 6;
 const MAX_JOURNAL_BYTES: u64 = 96 << 20;
 /// Caches may use this part of the memory to note which keys are in use.
 const SKETCH_DIVISOR: u64 = 64;
+/// A leader holds one large call of another node's client, and its commit, outside the allowance.
+const LARGE_CALL_BYTES: u64 = 16 << 20;
 /// With journals, writes that are not durable yet are kept to about this part of the memory.
 const UNDURABLE_DIVISOR: u64 = 24;
 
@@ -97,7 +99,11 @@ pub(super) fn store_memory(config: &Config, protocols: &[Arc<dyn Protocol>]) -> 
     let reserved = protocols.iter().map(|protocol| protocol.reserved_memory(config.memory));
     let for_journals = u64::from(journal_bytes(config, protocols)) * config.shards as u64;
     let budget = config.memory.saturating_sub(reserved.max().unwrap_or(0) + for_journals);
-    Shares::of(budget)
+    let mut shares = Shares::of(budget);
+    if protocols.iter().any(|protocol| protocol.uses_journals()) {
+        shares.blocks -= LARGE_CALL_BYTES.min(shares.blocks / 2);
+    }
+    shares
 }
 
 /// What each shard gets for the changed rows of its journals, on top of its limits.
