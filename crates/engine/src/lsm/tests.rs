@@ -376,8 +376,8 @@ fn a_background_compaction_reports_a_corrupt_table() {
     bytes[100] ^= 1;
     std::fs::write(&table, &bytes).unwrap();
 
-    // Nothing reads the table until the fourth one starts a compaction, which may fail its flush.
-    (2..=4).for_each(|seq| drop(add_table(seq)));
+    // Nothing reports the table until the last one starts a compaction, which may fail its flush.
+    (2..=super::L0_COMPACT as u64).for_each(|seq| drop(add_table(seq)));
     let start = std::time::Instant::now();
     while journal.damaged.lock().unwrap().is_empty() {
         assert!(start.elapsed() < Duration::from_secs(60), "the corruption is not reported");
