@@ -52,8 +52,8 @@ pub(crate) struct Args {
     /// For `large`: the size, where 1 is 5 GB per node and then 10 million Redis keys.
     #[arg(long, default_value_t = 0.1)]
     scale: f64,
-    /// For `large`: the data sets to run.
-    #[arg(long, value_parser = ["large", "pages", "db0"], default_values = ["large", "pages", "db0"])]
+    /// For `large`: the data sets to run. They have values of 2 kB, 9 kB and 20 bytes.
+    #[arg(long, value_parser = large::KEYSPACES, default_values = large::KEYSPACES)]
     keyspace: Vec<String>,
     /// For `upgrade`: flags for the nodes of both versions, such as `--shards 4`.
     #[arg(last = true)]

@@ -196,7 +196,9 @@ convert! {
 }
 
 convert! {
-    NodeDisk = NodeDisk { node, free_bytes, kept_free_bytes, value_table_bytes, write_amplification }
+    NodeDisk = NodeDisk {
+        node, free_bytes, kept_free_bytes, value_table_bytes, write_amplification
+    }
     parts = required(parts);
     keyspaces = map(keyspaces);
 }

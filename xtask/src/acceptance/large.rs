@@ -34,6 +34,9 @@ const DATASETS: [Dataset; 3] = [
     Dataset { keyspace: "db0", records: 10e6, value_bytes: 20 },
 ];
 
+pub(super) const KEYSPACES: [&str; 3] =
+    [DATASETS[0].keyspace, DATASETS[1].keyspace, DATASETS[2].keyspace];
+
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let programs = context.optimised_programs()?;
     for dataset in &DATASETS {

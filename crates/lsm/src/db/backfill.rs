@@ -135,7 +135,7 @@ impl Engine {
         Ok((meta, value_tables))
     }
 
-    /// Puts the table into the lowest level in which its range is free, and adds its value `tables`.
+    /// Puts the table into the lowest level in which its range is free, with its value `tables`.
     fn install_backfill(&self, table: FileMeta, mut tables: Vec<(usize, FileMeta)>) -> Result<()> {
         let mut state = self.jobs.state();
         let version = self.views.load().version.clone();

@@ -155,7 +155,7 @@ impl Engine {
         Ok(sequence)
     }
 
-    /// Rewrites the staged entries with their sequence number. Returns the tables with their levels.
+    /// Rewrites the staged entries with their sequence number. Returns the tables and levels.
     fn write_staged(
         &self,
         staged: &Arc<File>,

@@ -10,7 +10,7 @@ const LONGEST_DELAY: Duration = Duration::from_secs(1);
 /// Burst size of the token bucket, as the time it takes to earn it.
 const BURST: Duration = Duration::from_millis(100);
 
-/// The debt that delays no write is this many memtables, or this part of the tables if that is more.
+/// The debt that delays no write: this many memtables, or this part of the tables if that is more.
 const FREE_DEBT_MEMTABLES: u64 = 8;
 const FREE_DEBT_DIVISOR: u64 = 10;
 /// The pressure of such debt would reach 1 at this multiple, but stays below the limit.

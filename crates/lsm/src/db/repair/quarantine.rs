@@ -1,6 +1,6 @@
 //! Quarantines corrupt tables on open. The readable entries of each are written to a replacement
-//! table in the same level. Other tables are only rewritten if they have [stubs](super::stubs) without
-//! a value. The change takes effect atomically with the new manifest that every open writes.
+//! table in the same level. Other tables are only rewritten if they have [stubs](super::stubs)
+//! without a value. The change takes effect atomically with the new manifest of every open.
 
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
