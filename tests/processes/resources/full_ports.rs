@@ -125,8 +125,8 @@ struct Load {
 }
 
 impl Load {
-    /// Sends `request`, and counts it as served once a part of the response is a `success`. The rest of
-    /// the response stays unread.
+    /// Sends `request`, and counts it as served once a part of the response is a `success`. The
+    /// rest stays unread.
     fn send(&mut self, mut stream: TcpStream, request: Bytes, success: Success) {
         let served = Arc::clone(&self.served);
         self.tasks.spawn(async move {

@@ -1,5 +1,5 @@
 //! The messages of a client's gRPC call, which reserve memory before they are buffered. The decoder
-//! of `tonic` would take each whole, and keep a buffer of the largest for as long as the call lasts.
+//! of `tonic` would take each whole, and keep a buffer of the largest until the call ends.
 
 use std::pin::Pin;
 use std::sync::Arc;
