@@ -21,6 +21,8 @@ use crate::client::{Port, acquire};
 
 /// The size of one read, and the replies that are collected for one write.
 const CHUNK_BYTES: usize = 16 << 10;
+/// What a connection reads or collects without counting it, and while memory is short.
+const FLOOR_BYTES: usize = 1 << 10;
 /// How much input is read after a stall, to see whether it ends with a close.
 const CATCH_UP_BYTES: usize = 1 << 20;
 
@@ -103,7 +105,7 @@ impl Stream {
         }
         // The buffer for a long line doubles, and is paid for before it does.
         let request_bytes = awaited_bytes.unwrap_or((self.input.len() + 1).next_power_of_two());
-        let held = self.memory.as_ref().map_or(0, Reservation::bytes);
+        let held = self.held_bytes();
         if request_bytes > held {
             let permit = acquire(&self.account, Cost::Known(request_bytes - held)).await;
             let permit = permit.map_err(|_| io::ErrorKind::OutOfMemory)?;
@@ -123,6 +125,19 @@ impl Stream {
         }
     }
 
+    fn held_bytes(&self) -> usize {
+        self.memory.as_ref().map_or(0, Reservation::bytes)
+    }
+
+    /// Limits a read that is not paid for yet. Thousands of connections can each wait with theirs.
+    fn affordable_bytes(&self, wanted: usize) -> usize {
+        let paid = self.held_bytes().saturating_sub(self.input.len());
+        if wanted <= paid || self.account.can_spare(wanted) {
+            return wanted;
+        }
+        wanted.min(paid.max(FLOOR_BYTES))
+    }
+
     /// Input may also have arrived while the connection was waiting for memory, or for its client
     /// to read.
     fn check_unread_after_delay(&mut self) {
@@ -136,7 +151,9 @@ impl Stream {
     pub(crate) async fn check_abandoned(&mut self, waited: Duration) -> bool {
         self.guard.record_read(0, &self.socket, self.is_at_end);
         while !self.is_abandoned {
-            let can_read = !self.is_at_end && self.input.len() < CATCH_UP_BYTES;
+            let can_read = !self.is_at_end
+                && self.input.len() < CATCH_UP_BYTES
+                && (self.input.len() < FLOOR_BYTES || self.account.can_spare(CHUNK_BYTES));
             match self.guard.judge(&self.socket, Instant::now(), waited, can_read) {
                 Verdict::Proceed => return false,
                 Verdict::Wait => drop(timeout(CATCH_UP_TICK, self.read_chunk(CHUNK_BYTES)).await),
@@ -168,7 +185,8 @@ impl Stream {
 
     /// Adds bytes to the output, and writes that once it is large.
     pub(crate) async fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if self.output.len() + bytes.len() > 4 * CHUNK_BYTES {
+        let total = self.output.len() + bytes.len();
+        if total > 4 * CHUNK_BYTES || !self.account.can_spare(total) {
             self.flush().await?;
             return self.write(bytes).await;
         }
@@ -178,6 +196,7 @@ impl Stream {
 
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
         let output = std::mem::take(&mut self.output);
+        let _memory = (output.len() > FLOOR_BYTES).then(|| self.account.hold(output.len()));
         self.write(&output).await
     }
 
@@ -219,7 +238,8 @@ impl Stream {
     async fn read_chunk(&mut self, most: usize) -> Instant {
         poll_fn(|cx| {
             let mut chunk = [MaybeUninit::uninit(); CHUNK_BYTES];
-            let mut chunk = ReadBuf::uninit(&mut chunk[..most.min(CHUNK_BYTES)]);
+            let most = self.affordable_bytes(most.min(CHUNK_BYTES));
+            let mut chunk = ReadBuf::uninit(&mut chunk[..most]);
             let poll = Pin::new(&mut self.socket).poll_read(cx, &mut chunk);
             let bytes = chunk.filled().len();
             self.is_at_end |= poll.is_ready() && bytes == 0;
@@ -231,6 +251,10 @@ impl Stream {
                 let stalled_since = self.guard.delayed_since();
                 arrived = Poll::Ready(self.unread.on_read(now, stalled_since, bytes));
                 self.input.extend_from_slice(chunk.filled());
+                if self.input.len() > FLOOR_BYTES.max(self.held_bytes()) {
+                    let unpaid = self.input.len() - self.held_bytes();
+                    self.memory.get_or_insert_with(|| self.account.hold(0)).add(unpaid);
+                }
                 self.port.counters[self.shard]
                     .bytes_read
                     .fetch_add(bytes as u64, Ordering::Relaxed);
