@@ -269,7 +269,9 @@ impl SimConfig {
             clocks,
             skews: None,
             rough_start: random.permille(250),
-            engine: draw_engine(&mut random),
+            // In a third of the runs, all but the smallest records go to value tables.
+            engine: draw_engine(&mut random)
+                .min_separated_bytes(seed.is_multiple_of(3).then_some(64)),
             slow_disks: random.permille(250),
             syncs_late: false,
             faults: FaultRates::swarm(&mut random),
