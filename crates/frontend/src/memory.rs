@@ -145,6 +145,8 @@ pub struct Allowance {
     /// The totals of the [`Charge`]s and of the [`ConnectionCharge`]s.
     messages: AtomicUsize,
     connected: AtomicUsize,
+    /// The part of `messages` that uploads have taken although there was no room.
+    excess: AtomicUsize,
     uploads: upload::Waiting,
     downloads: Mutex<download::Unread>,
     /// The number of accounts.

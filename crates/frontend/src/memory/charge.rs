@@ -18,6 +18,8 @@ pub struct ConnectionCharge {
 pub struct Charge {
     pub(super) allowance: Arc<Allowance>,
     bytes: usize,
+    /// Its part of the allowance's excess.
+    excess: usize,
 }
 
 /// How much of [`Limits::messages`](super::Limits::messages) may be in use after a charge. Greedy
@@ -71,7 +73,9 @@ impl Allowance {
 
     fn shortfall(&self, bytes: usize, share: Share) -> usize {
         let limit = self.current_limits().messages() / Share::All as usize * share as usize;
-        (self.messages.load(Ordering::Relaxed) + bytes).saturating_sub(limit)
+        // A large request that has exceeded its share must not take that of the small ones.
+        let excess = if share == Share::All { self.excess.load(Ordering::Relaxed) } else { 0 };
+        (self.messages.load(Ordering::Relaxed) + bytes).saturating_sub(limit + excess)
     }
 
     /// Whether the commands of the other ports leave room for this much more.
@@ -84,7 +88,7 @@ impl Allowance {
 impl Charge {
     /// Counts memory that is in use already, or that cannot be refused.
     pub fn new(allowance: &Arc<Allowance>, bytes: usize) -> Self {
-        let mut charge = Self { allowance: Arc::clone(allowance), bytes: 0 };
+        let mut charge = Self { allowance: Arc::clone(allowance), bytes: 0, excess: 0 };
         charge.set(bytes);
         charge
     }
@@ -96,6 +100,12 @@ impl Charge {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Notes that `bytes` of the amount were taken although there was no room.
+    pub(super) fn mark_excess(&mut self, bytes: usize) {
+        self.excess += bytes;
+        self.allowance.excess.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Changes the amount, even beyond the limit.
@@ -119,5 +129,8 @@ impl Charge {
 impl Drop for Charge {
     fn drop(&mut self) {
         self.set(0);
+        if self.excess > 0 {
+            self.allowance.excess.fetch_sub(self.excess, Ordering::Relaxed);
+        }
     }
 }

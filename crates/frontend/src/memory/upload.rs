@@ -164,7 +164,11 @@ impl Upload {
         length: usize,
     ) -> Poll<Result<(), UploadError>> {
         let more = bytes.saturating_sub(self.charge.bytes());
-        while more > 0 && !self.may_grow(more, length) {
+        while more > 0 && !self.has_room(more, length) {
+            if self.must_exceed() {
+                self.charge.mark_excess(more);
+                break;
+            }
             if let Err(error) = ready!(self.poll_wait(cx)) {
                 // The caller may go on to answer earlier requests, and must not hold up others.
                 self.wait = None;
@@ -179,23 +183,24 @@ impl Upload {
         Poll::Ready(Ok(()))
     }
 
-    fn may_grow(&self, more: usize, length: usize) -> bool {
+    fn has_room(&self, more: usize, length: usize) -> bool {
         let allowance = &*self.charge.allowance;
         let is_small = length <= SMALL_MESSAGE_BYTES;
         if self.precedence.is_none() {
             let large = if length <= MEDIUM_BYTES { Share::Half } else { Share::Quarter };
             return allowance.has_room(more, if is_small { Share::All } else { large });
         }
-        if allowance.make_room(more, if is_small { Share::All } else { Share::ThreeQuarters }) {
-            return true;
-        }
-        // Waiting frees only what running requests and responses hold. If that is little, the
-        // memory is with uploads or an account that wait for this one. So it must go on, and
-        // exceeds the limit by its own size.
+        allowance.make_room(more, if is_small { Share::All } else { Share::ThreeQuarters })
+    }
+
+    /// Waiting frees only what running requests and responses hold. If that is little, the memory
+    /// is with uploads or an account that wait for the upload with precedence, so that must go on.
+    fn must_exceed(&self) -> bool {
+        let allowance = &*self.charge.allowance;
         let own = if self.wait.is_some() { 0 } else { self.charge.bytes() };
         let waiting = allowance.uploads.bytes.load(Ordering::Relaxed) + own;
         let running = allowance.messages.load(Ordering::Relaxed).saturating_sub(waiting);
-        running <= allowance.current_limits().messages() / 4
+        self.precedence.is_some() && running <= allowance.current_limits().messages() / 4
     }
 
     /// Is ready when the upload should check for room again.
