@@ -127,6 +127,10 @@ fn libraries(tree: &Tree, work: &Path) -> Result<String> {
     fs::write(work.join("debian/control"), "Source: kvorum\n")?;
     let mut command = Command::new("dpkg-shlibdeps");
     command.current_dir(work).env_remove("LD_LIBRARY_PATH").arg("-O");
+    // The installed programs load the distribution's libraries. A compiler from elsewhere can put
+    // its own `libgcc_s` first in this machine's search path, and no package provides that.
+    let multiarch = text(Command::new("dpkg-architecture").arg("--query=DEB_HOST_MULTIARCH"))?;
+    command.arg(format!("-l/lib/{multiarch}"));
     let line = text(command.args(PROGRAMS.map(|name| tree.path("usr/bin").join(name))))?;
     let libraries = line.strip_prefix("shlibs:Depends=");
     Ok(libraries.context("dpkg-shlibdeps found no libraries; link with glibc")?.to_owned())
