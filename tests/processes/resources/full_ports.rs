@@ -20,7 +20,7 @@ use v1::kv_client::KvClient;
 use v1::request::Operation;
 
 use crate::harness::{Cluster, MEMCACHED, Node, REDIS, WAIT_TIMEOUT};
-use crate::harness::{assert_success, block_on, kvctl, raise_file_limit};
+use crate::harness::{assert_success, block_on, kvctl, raise_file_limit, run_alone};
 
 const BUDGET_MIB: u64 = 128;
 /// More than any port allows.
@@ -40,6 +40,8 @@ fn noise(bytes: usize) -> String {
 
 /// A node with full caches, and with entries of 1 MB in the keyspace `large`.
 fn full_node() -> Cluster {
+    // Two of these tests in one process would run out of descriptors.
+    run_alone();
     raise_file_limit();
     let flags = ["--memory", &format!("{BUDGET_MIB}MiB"), "--shards", "2", "--partitions", "16"];
     let cluster = Cluster::start(1, &[&flags[..], &REDIS, &MEMCACHED].concat());
@@ -231,9 +233,12 @@ mod acceptance {
     const MESSAGE: Success = |reply| reply.len() > 100;
     const HTTP_OK: Success = |reply| reply.starts_with(b"HTTP/1.1 200");
 
-    /// The largest string of a node with few connections, and one that it takes beside the most.
-    fn strings() -> [String; 2] {
-        [noise((BUDGET_MIB << 20) as usize / 16), noise(1_500_000)]
+    /// Requests for a string that is about the largest beside 10,000 connections. One in a hundred
+    /// has the largest of a node with few connections, and is refused.
+    fn sets(set: impl Fn(String) -> Bytes) -> Vec<Bytes> {
+        let mut requests = vec![set(noise(1_900_000)); 99];
+        requests.push(set(noise((BUDGET_MIB << 20) as usize / 16)));
+        requests
     }
 
     #[test]
@@ -245,7 +250,7 @@ mod acceptance {
         load_port(
             |node| &node.redis,
             (b"EXISTS k\r\n", b":0"),
-            &strings().map(set),
+            &sets(set),
             |reply| reply == b"+OK\r\n",
         );
     }
@@ -254,7 +259,7 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn the_memcached_port_is_full() {
         let set = |value: String| format!("set k 0 0 {}\r\n{value}\r\n", value.len()).into();
-        load_port(Node::memcached, (b"mg k\r\n", b"EN"), &strings().map(set), |reply| {
+        load_port(Node::memcached, (b"mg k\r\n", b"EN"), &sets(set), |reply| {
             reply == b"STORED\r\n"
         });
     }
