@@ -20,7 +20,7 @@ use v1::kv_client::KvClient;
 use v1::request::Operation;
 
 use crate::harness::{Cluster, MEMCACHED, Node, REDIS, WAIT_TIMEOUT};
-use crate::harness::{assert_success, block_on, kvctl, raise_file_limit, run_alone};
+use crate::harness::{assert_success, block_on, kvctl, raise_file_limit, run_alone, wait_for};
 
 const BUDGET_MIB: u64 = 128;
 /// More than any port allows.
@@ -52,7 +52,11 @@ fn full_node() -> Cluster {
     let lines =
         |count, value: &str| String::from_iter((0..count).map(|n| format!("{n}\t{value}\n")));
     run(&["keyspace", "create", "large", "--max-pair", "1MiB"], "");
-    run(&["keyspace", "create", "db0", "--mode", "strong", "--placement", "single"], "");
+    // The port creates its database, with its own limits on strings.
+    wait_for("the database takes a write", || {
+        let mut connection = crate::redis::harness::stock(&cluster.node("n1").redis);
+        ::redis::cmd("SET").arg(&["first", "1"]).exec(&mut connection).ok()
+    });
     run(&["-k", "large", "import", "-"], &lines(LARGE_KEYS, &noise(1_000_000)));
     run(&["import", "-"], &lines(6000, &noise(10_000)));
     block_on(async {
