@@ -107,7 +107,18 @@ class Cluster(ABC):
             fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
             user_time, system_time = fields[11:13]
             ticks += int(user_time) + int(system_time)
-        return Usage(ticks / os.sysconf("SC_CLK_TCK"), self.sum_of("io", "write_bytes"))
+        return Usage(ticks / os.sysconf("SC_CLK_TCK"), self.device_bytes())
+
+    def device_bytes(self) -> int:
+        """What has been written to the device of the nodes' data, by any process.
+
+        A process's own `write_bytes` counts a whole folio of the page cache for each small write
+        after a sync, which can be thirty times what reaches the device.
+        """
+        device = self.directory.stat().st_dev
+        counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+        sectors = counters.read_text().split()[6]
+        return 512 * int(sectors)
 
     def resident_bytes(self) -> int:
         """Without mapped files, which are page cache for one store as for the other."""
