@@ -50,7 +50,7 @@ const OVERHEAD_BYTES: u64 = 20 << 20;
 const MIN_WINDOW_BYTES: u64 = 64 << 10;
 const MAX_WINDOW_BYTES: u64 = 1 << 20;
 /// What a connection may hold for each purpose without asking, with many connections and with few.
-const MIN_FLOOR_BYTES: usize = 1 << 10;
+const MIN_FLOOR_BYTES: usize = 512;
 const MAX_FLOOR_BYTES: usize = 64 << 10;
 /// Those purposes: input, parsed commands, running commands and output.
 const FLOORS: usize = 4;

@@ -22,7 +22,7 @@ use crate::client::{Port, acquire};
 /// The size of one read, and the replies that are collected for one write.
 const CHUNK_BYTES: usize = 16 << 10;
 /// What a connection reads or collects without counting it, and while memory is short.
-const FLOOR_BYTES: usize = 1 << 10;
+const FLOOR_BYTES: usize = 512;
 /// How much input is read after a stall, to see whether it ends with a close.
 const CATCH_UP_BYTES: usize = 1 << 20;
 

@@ -8,10 +8,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
-use super::{Allowance, FLOORS, Limits, MIN_FLOOR_BYTES, TooLarge, lock};
+use super::{Allowance, FLOORS, Limits, TooLarge, lock};
 
 /// The pool is charged in multiples of this, so that small commands touch no shared counter.
 const CHARGE_BYTES: usize = 4 << 10;
+/// What a running request may always take beyond its permit.
+const SLACK_BYTES: usize = 1 << 10;
 const MAX_VALUE_BYTES: usize = 1 << 20;
 
 #[derive(Clone)]
@@ -232,7 +234,7 @@ impl Account {
 
     /// Whether this much can be held without waiting.
     pub fn can_spare(&self, bytes: usize) -> bool {
-        bytes <= MIN_FLOOR_BYTES || lock(&self.0).can_spare(bytes)
+        bytes <= SLACK_BYTES || lock(&self.0).can_spare(bytes)
     }
 
     /// Notes what a request has needed, as an estimate for the next ones.
@@ -394,7 +396,7 @@ impl Ticket<'_> {
             };
             state.stop_waiting(self.number);
             let bytes = result?;
-            let slack = if state.permits == 0 { state.floor } else { MIN_FLOOR_BYTES };
+            let slack = if state.permits == 0 { state.floor } else { SLACK_BYTES };
             state.permits += 1;
             state.in_flight += bytes;
             state.charge();
