@@ -72,6 +72,8 @@ pub(crate) struct State {
     pub(crate) estimating: bool,
     /// Whether a regular compaction has started since reclamation last had a turn.
     pub(crate) has_compacted: bool,
+    /// Whether a flush has started since the estimates of dead values last had a turn.
+    pub(crate) has_flushed: bool,
     finished: u64,
 }
 

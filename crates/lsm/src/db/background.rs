@@ -31,8 +31,17 @@ impl Engine {
             return None;
         }
         let view = self.views.load();
+        // Writers can keep a flush pending at all times. Dead values slow them down only once they
+        // are known, so their estimates get a turn after each flush.
+        if std::mem::take(&mut state.has_flushed)
+            && view.version.value_bytes() > 0
+            && let Some(job) = self.next_estimate(state, &view.version)
+        {
+            return Some(job);
+        }
         if !state.flushing && !view.sealed.is_empty() {
             state.flushing = true;
+            state.has_flushed = true;
             self.jobs.on_flush_started();
             return Some(Job::Flush);
         }

@@ -94,6 +94,17 @@ fn tables(disk: &SimDisk) -> Vec<PathBuf> {
 }
 
 #[test]
+fn dead_values_are_noticed_while_a_flush_is_always_pending() {
+    let options = options().l0_compact(100).l0_slow(100).l0_stop(101);
+    let db = builder(&SimDisk::new(1)).options(options).open().unwrap();
+    // Background work runs only when the writer has to wait for it.
+    for version in 0..20 {
+        put(&db, 0..250, version);
+    }
+    assert!(db.metrics().dead_value_bytes > 0);
+}
+
+#[test]
 fn random_overwrites_cost_few_writes_and_little_space() {
     const KEYS: u64 = 6_000;
     let (_, db) = new_db();

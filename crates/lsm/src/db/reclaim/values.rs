@@ -31,18 +31,26 @@ const MIN_SAMPLE_BYTES: usize = 1 << 20;
 const BYTES_PER_PAUSE: u64 = 256 << 10;
 
 impl Engine {
-    /// Claims the next job that estimates dead values, or that rewrites value tables.
-    pub(crate) fn next_value_job(&self, state: &mut State, version: &Version) -> Option<Job> {
+    /// Publishes the estimates of dead values, and claims the job that renews them if it is due.
+    pub(crate) fn next_estimate(&self, state: &mut State, version: &Version) -> Option<Job> {
         let room = self.room(&state.busy);
         let policy = lock(&self.reclaimer.policy);
         self.note_dead_values(&policy, version, room);
-        if !state.estimating {
-            let tables = self.tables_to_estimate(&policy, version);
-            if !tables.is_empty() {
-                state.estimating = true;
-                return Some(Job::Estimate(tables));
-            }
+        if state.estimating {
+            return None;
         }
+        let tables = self.tables_to_estimate(&policy, version);
+        state.estimating = !tables.is_empty();
+        state.estimating.then_some(Job::Estimate(tables))
+    }
+
+    /// Claims the next job that estimates dead values, or that rewrites value tables.
+    pub(crate) fn next_value_job(&self, state: &mut State, version: &Version) -> Option<Job> {
+        if let Some(job) = self.next_estimate(state, version) {
+            return Some(job);
+        }
+        let room = self.room(&state.busy);
+        let policy = lock(&self.reclaimer.policy);
         let (census, busy) = (&policy.census, &state.busy);
         let table_bytes = self.options.level_table_bytes(version.value_bytes());
         let pick =
