@@ -301,7 +301,7 @@ impl Observer {
 
 /// Whether some partition has to gain or lose replicas in more than one data centre.
 pub(crate) fn moves_in_several_centres(layout: &Layout) -> bool {
-    layout.partitions().iter().any(|partition| {
+    layout.all_partitions().any(|partition| {
         let holders: BTreeSet<u16> = layout.holders(partition).into_iter().collect();
         let wanted: BTreeSet<u16> = layout.wanted(partition).iter().copied().collect();
         let moving = holders.symmetric_difference(&wanted);

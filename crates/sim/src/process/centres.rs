@@ -29,7 +29,7 @@ pub(super) fn vouch(relay: PeerShard, frame: &v1::Frame) -> Vec<ShardInput> {
 pub(super) fn without_versions(view: &View) -> Arc<View> {
     let mut view = view.clone();
     if let Some(layout) = view.layout.take() {
-        let rows = layout.partitions().iter().map(|partition| layout.row(partition));
+        let rows = layout.all_partitions().map(|partition| layout.row(partition));
         let rows = rows.map(|row| Row { since: RowVersion::default(), ..row });
         view.layout = Some(Arc::new(layout.as_ref().clone().with_rows(rows)));
     }

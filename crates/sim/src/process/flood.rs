@@ -43,7 +43,7 @@ impl Process {
     /// A partition of the shard, if possible one that it can read without a message.
     fn flooded_partition(&self, shard: usize) -> Option<PartitionId> {
         let view = self.shards[shard].view();
-        let partitions = view.layout.as_ref()?.partitions().iter();
+        let partitions = view.layout.as_ref()?.all_partitions();
         let own = partitions.filter(|partition| self.shard_of(Some(*partition)) == Some(shard));
         own.max_by_key(|partition| is_replica(view, *partition) && !view.is_silent(*partition))
     }

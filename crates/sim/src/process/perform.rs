@@ -435,12 +435,12 @@ fn without_pending_replicas(view: &View) -> Arc<View> {
         wanted.push(layout.wanted(partition).to_vec());
         rows.push(known);
     }
-    let (members, replication) = (layout.members().to_vec(), layout.replication().clone());
+    let members = layout.members().to_vec();
     let changed = Layout::from_parts(
         layout.epoch(),
-        replication,
+        layout.pools().clone(),
         members,
-        layout.partitions(),
+        layout.hash_space(),
         replicas,
         fallbacks,
     );

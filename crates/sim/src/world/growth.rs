@@ -206,7 +206,7 @@ fn thinned<'a>(before: &'a Layout, after: &'a Layout) -> impl Iterator<Item = u1
     let count = |layout: &Layout, nodes: &[u16], centre: &str| {
         nodes.iter().filter(|node| *layout.members()[usize::from(**node)].dc == *centre).count()
     };
-    let thinned = after.partitions().iter().filter(move |partition| {
+    let thinned = after.all_partitions().filter(move |partition| {
         after.members().iter().any(|member| {
             let held = |layout: &Layout| count(layout, &layout.holders(*partition), &member.dc);
             held(after) < held(before).min(count(after, after.wanted(*partition), &member.dc))

@@ -97,7 +97,7 @@ impl World {
                     replicas.count() < usize::from(*factor)
                 })
             };
-            let short = layout.partitions().iter().find(is_short);
+            let short = layout.all_partitions().find(is_short);
             self.violations.extend(short.map(|it| Violation::Thinned { partition: it.0, version }));
             let by_operator =
                 state.changes.last().is_some_and(|it| self.commands.contains(&it.ticket));

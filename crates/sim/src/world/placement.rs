@@ -176,7 +176,7 @@ impl World {
     /// Checks that each new replica has exactly the live versions of all old ones together.
     fn check_copies(&mut self, name: &[u8], layout: &Layout, before: Placement, to: Conversion) {
         let key = |id, placement: Placement| {
-            StoredKey::new(id, placement.partition_of(layout.partitions(), name), name)
+            StoredKey::new(id, placement.partition_of(layout.hash_space(), name), name)
         };
         let old = key(self.storage_id, before);
         let new = key(to.storage_id, to.placement);

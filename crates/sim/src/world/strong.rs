@@ -82,6 +82,7 @@ impl World {
                 placement,
                 ranges: ranges.clone(),
                 options: KeyspaceOptions::default(),
+                replication: None,
             };
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
                 let change = ClusterChange::Keyspace(change);
