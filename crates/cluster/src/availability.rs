@@ -33,14 +33,14 @@ impl View {
         labels.flat_map(str::split_whitespace)
     }
 
-    /// Whether this node reaches a quorum of at least half of the partitions. One that does not is
+    /// Whether this node reaches a quorum of at least half of the shared pool. One that does not is
     /// probably cut off, and clients of strong keyspaces are better served by another.
     #[must_use]
     pub fn reaches_most_quorums(&self) -> bool {
         self.layout.as_deref().is_some_and(|layout| {
             let is_reached = |it: &_| has_quorum(self.replicas(*it), |node| self.is_up(node));
-            let reached = layout.partitions().iter().filter(is_reached).count();
-            2 * reached >= layout.partitions().iter().count()
+            let reached = layout.hash_space().iter().filter(is_reached).count();
+            2 * reached >= layout.hash_space().count() as usize
         })
     }
 
@@ -63,7 +63,7 @@ impl View {
         };
         let layout = self.layout.as_deref().filter(|_| self.catalog.version() >= version);
         layout.is_some_and(|layout| {
-            let mut partitions = layout.partitions().iter().filter(|id| matters(*id));
+            let mut partitions = layout.all_partitions().filter(|id| matters(*id));
             partitions.all(|partition| has_quorum(self.replicas(partition), has_applied))
         })
     }

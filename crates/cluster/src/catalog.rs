@@ -7,6 +7,7 @@ mod notifications;
 mod options;
 mod pins;
 mod placement;
+mod pools;
 mod ranges;
 mod settings;
 mod storage_ids;
@@ -22,15 +23,16 @@ use std::sync::Arc;
 use kvorum_auth::Security;
 use kvorum_quorum::Level;
 use kvorum_record::{KeyspaceId, Secret};
-use kvorum_ring::{PartitionId, Placement};
+use kvorum_ring::{PartitionId, Partitions, Placement};
 
-use crate::{AbsenceRules, BackupRecord};
+use crate::{AbsenceRules, BackupRecord, PoolId};
 use storage_ids::StorageIds;
 
 pub use cache::CacheSettings;
-pub use change::KeyspaceChange;
+pub use change::{KeyspaceChange, OwnReplication};
 pub use options::{KeyspaceOptions, Settings};
 pub use placement::{Conversion, ConversionPhase};
+pub use pools::Relocation;
 pub use ranges::range_remedy;
 pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, UNSPLIT_LABEL};
 pub use version_floors::check_version_floor;
@@ -100,6 +102,8 @@ pub struct Keyspace {
     pair_bytes: Option<u32>,
     version_floor: u64,
     placement: Placement,
+    pool: PoolId,
+    relocation: Option<Relocation>,
     ranges: Option<Arc<kvorum_journal::RangeMap>>,
     /// `None` is the default, and 0 is off.
     split_bytes: Option<u64>,
@@ -126,6 +130,8 @@ impl Keyspace {
             pair_bytes: None,
             version_floor: 0,
             placement: Placement::Key,
+            pool: PoolId::SHARED,
+            relocation: None,
             ranges: None,
             split_bytes: None,
             pending_truncation: None,
@@ -164,6 +170,9 @@ pub struct Catalog {
     /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
     storage: StorageIds,
+    /// The layout's hash space, once a keyspace has had a pool. Until then, no request pays for
+    /// pools.
+    pooled: Option<Partitions>,
     conversion: Option<Conversion>,
     failed_conversion: Option<KeyspaceId>,
     default_notifications: BTreeMap<Arc<str>, u32>,
@@ -313,6 +322,14 @@ pub enum CatalogError {
         /// The reason, with its remedy.
         why: String,
     },
+    /// The keyspace cannot have the requested replication.
+    #[error("keyspace `{name}` cannot get this replication: {why}")]
+    Replication {
+        /// The name.
+        name: String,
+        /// The reason, with its remedy.
+        why: String,
+    },
     /// Stored or received parts are inconsistent.
     #[error("invalid keyspace catalog: {what}")]
     Unfit {
@@ -333,6 +350,14 @@ pub enum CatalogError {
     },
 }
 
+impl CatalogError {
+    /// The error for a name that no keyspace has.
+    #[must_use]
+    pub fn missing(name: &str) -> Self {
+        Self::Missing { name: truncate_name(name) }
+    }
+}
+
 impl Default for Catalog {
     fn default() -> Self {
         let name = DEFAULT_KEYSPACE_NAME.into();
@@ -345,6 +370,7 @@ impl Default for Catalog {
             has_strong: false,
             by_name: vec![0],
             storage: StorageIds::default(),
+            pooled: None,
             conversion: None,
             failed_conversion: None,
             default_notifications: BTreeMap::new(),
@@ -538,7 +564,7 @@ impl Catalog {
     fn index_of(&self, name: &str) -> Result<usize, CatalogError> {
         let name_at = |index: &u16| &*self.keyspaces[usize::from(*index)].name;
         let found = self.by_name.binary_search_by(|index| name_at(index).cmp(name));
-        let index = found.map_err(|_| CatalogError::Missing { name: truncate_name(name) })?;
+        let index = found.map_err(|_| CatalogError::missing(name))?;
         Ok(usize::from(self.by_name[index]))
     }
 }

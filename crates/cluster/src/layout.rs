@@ -7,7 +7,9 @@ mod draft;
 mod exclusion;
 mod leaders;
 mod loss;
+mod pools;
 mod safety;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -17,11 +19,15 @@ use std::sync::Arc;
 
 use kvorum_quorum::ReplicaSet;
 use kvorum_record::{NodeId, RowVersion};
-use kvorum_ring::{PartitionId, PartitionTable, Partitions, Replication, balance_copysets};
+use kvorum_ring::{PartitionId, Partitions, Replication, balance_copysets};
 
 pub use change::{LayoutChange, Move};
 use draft::Draft;
 pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
+pub use pools::{PoolOwner, Pools};
+pub use table::ReplicaTable;
+
+use crate::pool::max_pools;
 
 /// An index into [`Layout::members`].
 pub type MemberIndex = u16;
@@ -31,11 +37,12 @@ pub type MemberIndex = u16;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
     epoch: u64,
-    replication: Replication,
+    hash_space: Partitions,
+    pools: Pools,
     members: Vec<LayoutMember>,
     /// Members that were removed as permanently lost.
     removed: BTreeSet<NodeId>,
-    table: Arc<PartitionTable<MemberIndex>>,
+    table: Arc<ReplicaTable>,
     rows: Vec<Row>,
     /// The target replica set of each partition.
     wanted: Arc<Vec<Vec<MemberIndex>>>,
@@ -129,6 +136,23 @@ pub enum LayoutError {
         /// The partition.
         partition: PartitionId,
     },
+    /// A keyspace with its own replication would have no replica.
+    #[error(
+        "keyspace `{name}` would have no replica, because no node would be left for its \
+         replication {replication}; add a node there, or first alter or drop the keyspace"
+    )]
+    NoNodeForKeyspace {
+        /// The keyspace's name.
+        name: String,
+        /// Its replication factors.
+        replication: Replication,
+    },
+    /// There are more pools than partition ids allow.
+    #[error("a layout with this many partitions cannot have {count} further pools")]
+    TooManyPools {
+        /// The number of pools besides the shared one.
+        count: usize,
+    },
     /// The maximum entry size is outside [`PAIR_BYTES_RANGE`].
     #[error(
         "the maximum entry size must be {} to {} bytes, not {pair_bytes}",
@@ -220,20 +244,20 @@ impl Layout {
         let rows = balance_copysets(partitions, replication, &candidates, &[], &[])?;
         let drafts = rows.into_iter().map(Draft::of).collect();
         let removed = BTreeSet::new();
-        let replication = replication.clone();
-        let parts = draft::Parts { replication, members, removed, drafts, exclusions: Vec::new() };
+        let pools = replication.clone().into();
+        let parts = draft::Parts { pools, members, removed, drafts, exclusions: Vec::new() };
         parts.layout(1, partitions, DEFAULT_PAIR_BYTES)
     }
 
-    /// Builds a layout from its stored or received parts.
+    /// Builds a layout from its stored or received parts. `rows` and `fallbacks` cover all pools.
     ///
     /// # Errors
     /// Fails if the parts are inconsistent.
     pub fn from_parts(
         epoch: u64,
-        replication: Replication,
+        pools: impl Into<Pools>,
         members: Vec<LayoutMember>,
-        partitions: Partitions,
+        hash_space: Partitions,
         rows: Vec<Vec<MemberIndex>>,
         fallbacks: Vec<Vec<MemberIndex>>,
     ) -> Result<Self, LayoutError> {
@@ -249,18 +273,23 @@ impl Layout {
         {
             return Err(LayoutError::UnknownMember { index: *index, count });
         }
-        let table = PartitionTable::from_rows(partitions, rows, fallbacks)?;
+        let pools = pools.into();
+        if pools.owners.len() > max_pools(hash_space) {
+            return Err(LayoutError::TooManyPools { count: pools.owners.len() });
+        }
+        let table = ReplicaTable::new(hash_space, pools.ids().count(), rows, fallbacks)?;
         if let Some((partition, _)) = table.rows().find(|(_, row)| row.is_empty()) {
             return Err(LayoutError::NoReplica { partition });
         }
         let wanted = Arc::new(table.rows().map(|(_, row)| row.to_vec()).collect());
-        let (table, rows) = (Arc::new(table), vec![Row::default(); partitions.count() as usize]);
+        let rows = vec![Row::default(); table.rows().count()];
         Ok(Self {
             epoch,
-            replication,
+            hash_space,
+            pools,
             members,
             removed: BTreeSet::new(),
-            table,
+            table: Arc::new(table),
             rows,
             wanted,
             pair_bytes: DEFAULT_PAIR_BYTES,
@@ -403,12 +432,15 @@ impl Layout {
     /// Whether rebalancing is in progress.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.table.rows().any(|(partition, replicas)| {
-            let wanted = self.wanted(partition);
-            !self.row(partition).joining.is_empty()
-                || replicas.len() != wanted.len()
-                || wanted.iter().any(|node| !replicas.contains(node))
-        })
+        self.all_partitions().any(|partition| self.is_partition_moving(partition))
+    }
+
+    fn is_partition_moving(&self, partition: PartitionId) -> bool {
+        let replicas = self.table.replicas(partition);
+        let wanted = self.wanted(partition);
+        !self.row(partition).joining.is_empty()
+            || replicas.len() != wanted.len()
+            || wanted.iter().any(|node| !replicas.contains(node))
     }
 
     /// Whether an operator has removed `node` as permanently lost. It may still appear in replica
@@ -426,11 +458,11 @@ impl Layout {
         &self.removed
     }
 
-    /// The replication factor of each data centre.
+    /// The cluster's replication factor in each data centre. [Pools](Self::pools) have their own.
     #[must_use]
     #[inline]
     pub fn replication(&self) -> &Replication {
-        &self.replication
+        &self.pools.shared
     }
 
     /// The members, in ascending order of their ids.
@@ -443,15 +475,35 @@ impl Layout {
     /// The replicas and fallback nodes of each partition.
     #[must_use]
     #[inline]
-    pub fn table(&self) -> &PartitionTable<MemberIndex> {
+    pub fn table(&self) -> &ReplicaTable {
         &self.table
     }
 
-    /// The number of partitions.
+    /// The division of the hash space, which gives each pool its number of partitions.
     #[must_use]
     #[inline]
-    pub fn partitions(&self) -> Partitions {
-        self.table.partitions()
+    pub fn hash_space(&self) -> Partitions {
+        self.hash_space
+    }
+
+    /// The partitions of all pools, in ascending order.
+    #[inline]
+    pub fn all_partitions(&self) -> impl DoubleEndedIterator<Item = PartitionId> + Clone + use<> {
+        (0..self.partition_count()).map(|number| PartitionId(number as u16))
+    }
+
+    /// The number of partitions in all pools.
+    #[must_use]
+    #[inline]
+    pub fn partition_count(&self) -> u32 {
+        self.rows.len() as u32
+    }
+
+    /// Whether any pool has a partition.
+    #[must_use]
+    #[inline]
+    pub fn has_partition(&self, partition: PartitionId) -> bool {
+        usize::from(partition.0) < self.rows.len()
     }
 
     /// The index of a node in [`Self::members`].

@@ -15,7 +15,9 @@ mod fitness;
 mod gc;
 mod layout;
 mod now;
+mod pool;
 mod quorums;
+mod replication;
 mod report;
 mod security;
 #[cfg(test)]
@@ -34,8 +36,8 @@ pub use backup::{BackupRecord, BadBackupRecord};
 pub use catalog::{
     CacheSettings, Catalog, CatalogError, Conversion, ConversionPhase, DEFAULT_KEYSPACE,
     DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceOptions,
-    MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, Settings, UNSPLIT_LABEL,
-    check_version_floor, range_remedy,
+    MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, OwnReplication, Relocation, Settings,
+    UNSPLIT_LABEL, check_version_floor, range_remedy,
 };
 pub use conditions::{Conditions, MAX_ROUND_TRIP, clocks_agree};
 pub use consistency::Consistency;
@@ -46,14 +48,16 @@ pub use gc::{
 };
 pub use layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
-    LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
+    LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, PoolOwner, Pools,
+    ReplicaTable, Row, TransferRate,
 };
 pub use now::Now;
+pub use pool::{MAX_POOLS, PoolId};
 pub use quorums::LostQuorums;
 pub use report::{
-    Agreement, BacklogReport, CatchUpProgress, ConversionReport, CopyState, DISK_LOW, Divergence,
-    HighestVersion, HintQueue, HistoryReport, JournalCopy, PeerBacklog, Progress, PullProgress,
-    RepairProgress, Report, StoreError, VerifyReport,
+    Agreement, BacklogReport, CatchUpProgress, ClearedPools, ConversionReport, CopyState, DISK_LOW,
+    Divergence, HighestVersion, HintQueue, HistoryReport, JournalCopy, PeerBacklog, Progress,
+    PullProgress, RepairProgress, Report, StoreError, VerifyReport,
 };
 pub use view::{Address, MEMORY_LABEL, Replica, View, ViewMember};
 pub use voters::{Candidate, Voter};
@@ -266,7 +270,7 @@ impl Cluster {
     /// The keyspaces that use fallback nodes only until the switch to [`SAFE_DEFAULTS_PROTOCOL`].
     pub fn keyspaces_that_stop_using_fallbacks(&self) -> impl Iterator<Item = &Keyspace> {
         let has_fallbacks = |layout: &Arc<Layout>| {
-            layout.partitions().iter().any(|id| !layout.table().fallbacks(id).is_empty())
+            layout.all_partitions().any(|id| !layout.table().fallbacks(id).is_empty())
         };
         let uses_fallbacks = self.protocol < SAFE_DEFAULTS_PROTOCOL
             && self.layout.as_ref().is_some_and(has_fallbacks);
@@ -285,27 +289,30 @@ impl Cluster {
         change: &KeyspaceChange,
     ) -> Result<(Self, Keyspace), CatalogError> {
         let (catalog, keyspace) = self.catalog.apply(change)?;
-        if catalog == *self.catalog {
-            return Ok((self.clone(), keyspace));
-        }
-        let placement = catalog
-            .conversion_of(keyspace.id)
-            .map_or(catalog.placement(keyspace.id), |running| running.placement);
-        let highest_partition = match catalog.ranges(keyspace.id) {
-            Some(ranges) => ranges.journals().pop_last(),
-            None => placement.first_partition().map(|partition| partition.0.into()),
+        let mut next = match change {
+            KeyspaceChange::Create { replication: Some(requested), .. } => {
+                self.with_created(catalog, &keyspace, requested)?
+            }
+            KeyspaceChange::Replicate { replication, may_reject_writes, .. } => {
+                self.with_replicated(&keyspace, replication, *may_reject_writes)?
+            }
+            _ if catalog == *self.catalog => self.clone(),
+            _ => self.with_catalog(catalog),
         };
-        let partitions =
-            self.layout.as_ref().map_or(self.plan.partitions, |layout| layout.partitions());
-        if highest_partition >= Some(partitions.count()) {
-            return Err(CatalogError::Unfit { what: "a placement names no partition" });
+        if next.version == self.version {
+            return Ok((next, keyspace));
         }
-        if let Some(layout) = &self.layout
-            && matches!(change, KeyspaceChange::Create { .. } | KeyspaceChange::Alter { .. })
+        next.check_partitions_of(&keyspace)?;
+        if let Some(layout) = &next.layout
+            && matches!(
+                change,
+                KeyspaceChange::Create { .. }
+                    | KeyspaceChange::Alter { .. }
+                    | KeyspaceChange::Replicate { .. }
+            )
         {
-            keyspace.settings.check(layout)?;
+            next.check_settings(&keyspace, layout)?;
         }
-        let mut next = self.with_catalog(catalog);
         // New replica set versions end all terms. A replica that has the change, such as a version
         // floor, then accepts nothing from a leader that has not heard of it.
         if change.renews_replica_sets() {
@@ -314,9 +321,33 @@ impl Cluster {
         Ok((next.with_change_id(id), keyspace))
     }
 
-    /// The next version, with another catalog.
+    /// Checks that the partitions exist which a keyspace's placement names.
+    fn check_partitions_of(&self, keyspace: &Keyspace) -> Result<(), CatalogError> {
+        let placement = (self.catalog.conversion_of(keyspace.id))
+            .map_or(self.catalog.placement(keyspace.id), |running| running.placement);
+        let highest_partition = match self.catalog.ranges(keyspace.id) {
+            Some(ranges) => ranges.journals().pop_last(),
+            None => placement.first_partition().map(|partition| partition.0.into()),
+        };
+        let count =
+            self.layout.as_deref().map_or(self.plan.partitions.count(), Layout::partition_count);
+        if highest_partition >= Some(count) {
+            return Err(CatalogError::Unfit { what: "a placement names no partition" });
+        }
+        Ok(())
+    }
+
+    /// Checks a keyspace's settings against its pool, and against the one that it is copied to.
+    fn check_settings(&self, keyspace: &Keyspace, layout: &Layout) -> Result<(), CatalogError> {
+        if let Some(running) = self.catalog.conversion_of(keyspace.id) {
+            keyspace.settings.check(layout, running.pool)?;
+        }
+        keyspace.settings.check(layout, self.catalog.pool(keyspace.id))
+    }
+
+    /// The next version, with another catalog. It frees the pools which that does not use.
     pub fn with_catalog(&self, catalog: Catalog) -> Self {
-        Self { catalog: Arc::new(catalog), ..self.clone() }.next()
+        Self { catalog: Arc::new(catalog), ..self.clone() }.next().with_unused_pools_freed()
     }
 
     /// Gives every replica set this state's version, so that no response from before it counts.
@@ -415,7 +446,7 @@ impl Cluster {
             return Ok(self.clone());
         }
         for keyspace in self.catalog.keyspaces() {
-            keyspace.settings.check(&layout).map_err(|why| LayoutError::Keyspace {
+            self.check_settings(keyspace, &layout).map_err(|why| LayoutError::Keyspace {
                 name: keyspace.name.to_string(),
                 why: why.to_string(),
             })?;

@@ -59,13 +59,13 @@ impl View {
             for need in self.needs(keyspace) {
                 let known = judged.iter().position(|(known, _)| *known == need);
                 let index = known.unwrap_or_else(|| {
-                    let all = layout.partitions().iter();
+                    let all = layout.all_partitions();
                     judged.push((need, all.filter(|id| !judge.meets(*id, need)).collect()));
                     judged.len() - 1
                 });
                 let failing = if need.is_read { &mut lost.reads } else { &mut lost.writes };
                 let unmet = judged[index].1.iter().copied();
-                for partition in unmet.filter(|id| self.catalog.uses_partition(storage_id, *id)) {
+                for partition in unmet.filter(|id| self.catalog.needs_partition(storage_id, *id)) {
                     affected.insert(partition);
                     if failing.insert(partition) {
                         let replicas = self.replicas(partition);

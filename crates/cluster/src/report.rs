@@ -9,8 +9,8 @@ use kvorum_vclock::Dot;
 
 pub use history::{CopyState, HistoryReport, JournalCopy};
 pub use progress::{
-    Agreement, BacklogReport, CatchUpProgress, ConversionReport, Divergence, HighestVersion,
-    HintQueue, PeerBacklog, Progress, PullProgress, RepairProgress, VerifyReport,
+    Agreement, BacklogReport, CatchUpProgress, ClearedPools, ConversionReport, Divergence,
+    HighestVersion, HintQueue, PeerBacklog, Progress, PullProgress, RepairProgress, VerifyReport,
 };
 
 /// The reason and remedy reported when a node rejects writes for lack of disk space.

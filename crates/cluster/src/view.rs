@@ -13,7 +13,7 @@ use kvorum_ring::{PartitionId, Placement};
 use crate::conditions::{Conditions, clocks_agree};
 use crate::layout::MemberIndex;
 use crate::{
-    Catalog, Consistency, Fitness, GcTimes, Keyspace, Layout, Now, OLDEST_PROTOCOL, Row,
+    Catalog, Consistency, Fitness, GcTimes, Keyspace, Layout, Now, OLDEST_PROTOCOL, PoolId, Row,
     SAFE_DEFAULTS_PROTOCOL,
 };
 
@@ -352,11 +352,24 @@ impl View {
         self.replicas(partition).any(|replica| replica.id == self.me && !replica.removed)
     }
 
-    /// The partition of a key under [`Placement::Key`], once there is a layout.
+    /// Whether this node is in a data centre that may store the records of a partition.
+    #[must_use]
+    pub fn may_store(&self, partition: PartitionId) -> bool {
+        let Some(layout) = &self.layout else { return true };
+        let pool = layout.pool_of(partition);
+        if pool == PoolId::SHARED {
+            return true;
+        }
+        let me = layout.index_of(self.me).map(|index| &layout.members()[usize::from(index)]);
+        me.is_some_and(|me| layout.pools().may_store(pool, &me.dc))
+    }
+
+    /// The part of the hash space that has a key, once there is a layout. In the shared pool, that
+    /// is its partition under [`Placement::Key`].
     #[must_use]
     #[inline]
     pub fn partition_of(&self, key: &[u8]) -> Option<PartitionId> {
-        Some(Placement::Key.partition_of(self.layout.as_ref()?.partitions(), key))
+        Some(Placement::Key.partition_of(self.layout.as_ref()?.hash_space(), key))
     }
 
     /// The partition of a keyspace's key, once there is a layout.
@@ -365,7 +378,11 @@ impl View {
     pub fn partition_in(&self, keyspace: KeyspaceId, key: &[u8]) -> Option<PartitionId> {
         match self.catalog.placement(keyspace) {
             Placement::Range(_) => self.catalog.owner_of_key(keyspace, key),
-            placement => Some(placement.partition_of(self.layout.as_ref()?.partitions(), key)),
+            Placement::Single(only) => self.layout.as_ref().map(|_| only),
+            hashed => {
+                let part = hashed.partition_of(self.layout.as_ref()?.hash_space(), key);
+                Some(self.catalog.in_pool(keyspace, part))
+            }
         }
     }
 
@@ -379,7 +396,8 @@ impl View {
     }
 
     /// Up to `count` different partitions for the journals of a new keyspace, and at least one. No
-    /// node is the first replica of two while another is that of none.
+    /// node is the first replica of two while another is that of none. They are in the keyspace's
+    /// pool if it exists already.
     #[must_use]
     pub fn least_used_partitions(&self, name: &str, count: usize) -> Vec<PartitionId> {
         let mut by_leader = BTreeMap::new();
@@ -391,8 +409,10 @@ impl View {
             }
         }
         let hashed = self.partition_of(name.as_bytes()).unwrap_or(PartitionId(0));
+        let existing = self.catalog.by_name(name);
+        let pool = existing.map_or(PoolId::SHARED, |keyspace| self.catalog.pool(keyspace.id));
         let mut free: Vec<_> =
-            self.layout.iter().flat_map(|layout| layout.partitions().iter()).collect();
+            self.layout.iter().flat_map(|layout| layout.partitions_of(pool)).collect();
         let mut chosen = Vec::new();
         let mut chosen_by_leader = BTreeMap::new();
         while chosen.len() < count {

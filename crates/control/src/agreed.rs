@@ -119,7 +119,7 @@ impl AgreedState {
         {
             self.laid_out = Some(cx.elapsed());
             let (epoch, share) = (layout.epoch(), layout.share(members.me()));
-            let partitions = layout.partitions().count();
+            let partitions = layout.partition_count();
             cx.note(Note::LayoutAdopted { epoch, partitions, share });
         }
         let keyspaces = cluster.catalog.keyspaces();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvorum_cluster::{CatalogError, Cluster, ConversionPhase, Layout, LayoutMember};
-use kvorum_ring::Placement;
+use kvorum_ring::{Placement, Replication};
 
 use super::topology::Topology;
 
@@ -16,6 +16,8 @@ pub struct ConversionStatus {
     pub keyspace: Arc<str>,
     /// Its new placement.
     pub placement: Placement,
+    /// Its new replication, if the conversion copies it into a pool of its own.
+    pub replication: Option<Replication>,
     /// What the members are doing.
     pub phase: ConversionPhase,
     /// The keys that have been copied, including deleted ones that are not purged yet.
@@ -32,9 +34,15 @@ impl ConversionStatus {
     pub(super) fn of(topo: Topology<'_>, current: &Cluster) -> Option<Self> {
         let running = current.catalog.conversion()?;
         let layout = current.layout.as_ref()?;
+        let is_relocation = current.catalog.placement(running.keyspace).name()
+            == running.placement.name()
+            && (running.pool != current.catalog.pool(running.keyspace)
+                || current.catalog.relocation(running.keyspace).is_some());
+        let owner = layout.pools().owner(running.pool).filter(|_| is_relocation);
         let mut status = Self {
             keyspace: Arc::clone(&current.catalog.by_id(running.keyspace)?.name),
             placement: running.placement,
+            replication: owner.map(|owner| owner.replication.clone()),
             phase: running.phase,
             keys: 0,
             bytes: 0,
@@ -68,9 +76,13 @@ impl ConversionStatus {
             (None, []) => "waiting for the voters".to_owned(),
             (None, names) => format!("waiting for {}", names.join(", ")),
         };
+        let goal = match &self.replication {
+            Some(replication) => format!("copied for replication {replication}"),
+            None => format!("converted to placement `{placement}`"),
+        };
         let mut text = format!(
-            "keyspace `{keyspace}` rejects writes while it is converted to placement \
-             `{placement}`: {}, {keys} keys copied, {state}",
+            "keyspace `{keyspace}` rejects writes while it is {goal}: {}, {keys} keys copied, \
+             {state}",
             self.phase.name()
         );
         if self.obstacle.is_some() && self.phase != ConversionPhase::Switching {
@@ -137,5 +149,5 @@ fn participants(layout: &Layout) -> impl Iterator<Item = &LayoutMember> {
 }
 
 fn is_stable(layout: &Layout) -> bool {
-    !layout.is_moving() && layout.partitions().iter().all(|id| layout.row(id).silent.is_empty())
+    !layout.is_moving() && layout.all_partitions().all(|id| layout.row(id).silent.is_empty())
 }

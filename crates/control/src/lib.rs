@@ -31,6 +31,7 @@ mod message;
 mod note;
 mod publisher;
 mod queries;
+mod relocation;
 mod reports;
 mod status;
 #[cfg(test)]
@@ -42,11 +43,11 @@ mod upgrade;
 use core::time::Duration;
 
 use kvorum_cluster::{
-    Address, ConversionReport, Divergence, HistoryReport, JournalCopy, KeyspaceChange,
+    Address, ChangeId, ConversionReport, Divergence, HistoryReport, JournalCopy, KeyspaceChange,
     MEMORY_LABEL, Now, VerifyReport,
 };
 use kvorum_gossip::{Evidence, Input, Setup, State};
-use kvorum_record::{NodeId, Secret};
+use kvorum_record::{KeyspaceId, NodeId, Secret};
 
 use consensus::Consensus;
 use consensus::acceptor::Ask;
@@ -86,6 +87,7 @@ pub use membership::usage::{PartitionUsage, UsageUnit};
 pub use membership::verify::VerifyProgress;
 pub use message::{ControlBody, ControlMessage, VoteAnswer, VoteRequest};
 pub use note::Note;
+pub use relocation::{RelocationPhase, RelocationStatus};
 pub use reports::MergedReports;
 pub use status::figures::Figures;
 pub use status::forecast::MoveForecast;
@@ -300,8 +302,22 @@ impl Control {
     pub fn check_change(&self, change: &KeyspaceChange) -> Result<(), ChangeError> {
         let topo = self.topology();
         let Some(current) = topo.current() else { return Ok(()) };
-        let (next, _) = current.catalog.apply(change)?;
-        consensus::changes::check_members(topo, current, change, &next).map(drop)
+        let (next, _) = current.apply(ChangeId { node: topo.me, ticket: 0 }, change)?;
+        consensus::changes::check_members(topo, current, change, &next.catalog)
+    }
+
+    /// The unfinished change of a keyspace's replicas, as far as this node knows.
+    #[must_use]
+    pub fn relocation_status(&self, keyspace: KeyspaceId) -> Option<RelocationStatus> {
+        let topo = self.topology();
+        RelocationStatus::of(topo, topo.current()?, keyspace)
+    }
+
+    /// Warnings about the copies of a keyspace that no change of its replicas deletes.
+    #[must_use]
+    pub fn lasting_copies(&self, keyspace: KeyspaceId) -> Vec<String> {
+        let topo = self.topology();
+        topo.current().map_or_default(|state| relocation::lasting_copies(topo, state, keyspace))
     }
 
     /// The conversion in progress, as far as this node knows.
@@ -387,6 +403,9 @@ impl Control {
         self.reports.set_conversion(report);
         if let Some(running) = &report.of {
             self.members.announce_conversion(running, self.reports.converted(running));
+        }
+        if let Some(cleared) = self.reports.cleared_pools() {
+            self.members.announce_cleared_pools(cleared);
         }
         let Some(highest) = self.reports.highest_version() else { return false };
         self.members.announce_highest_version(highest)

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_cluster::{
-    Agreement, BacklogReport, Conversion, ConversionReport, HighestVersion, HintQueue, JournalCopy,
-    Progress, PullProgress, RepairProgress, Report, StoreError,
+    Agreement, BacklogReport, ClearedPools, Conversion, ConversionReport, HighestVersion,
+    HintQueue, JournalCopy, Progress, PullProgress, RepairProgress, Report, StoreError,
 };
 use kvorum_record::{NodeId, RowVersion, ShardIndex};
 use kvorum_ring::PartitionId;
@@ -181,6 +181,16 @@ impl ShardReports {
         let mut reports = self.conversions.values();
         let first = reports.next()?.highest?;
         reports.try_fold(first, |all, report| all.try_merge(report.highest?))
+    }
+
+    /// The pools that all shards have cleared, once all have reported on a relocation.
+    pub(super) fn cleared_pools(&self) -> Option<ClearedPools> {
+        if self.conversions.len() < self.shards {
+            return None;
+        }
+        let mut reports = self.conversions.values();
+        let first = reports.next()?.cleared?;
+        reports.try_fold(first, |all, report| Some(all.merge(report.cleared?)))
     }
 
     /// This node's progress in a conversion and phase.

@@ -200,7 +200,7 @@ impl Inspector<'_> {
             } else {
                 Phase::Stable
             },
-            partitions: layout.map_or(0, |layout| layout.partitions().count()),
+            partitions: layout.map_or(0, |layout| layout.partition_count()),
             warnings: self.warnings(&members),
             last_event: self.topo.members.events().last(),
             members,
@@ -452,6 +452,12 @@ impl Inspector<'_> {
         let conversion =
             self.topo.current().and_then(|state| ConversionStatus::of(self.topo, state));
         warnings.extend(conversion.map(|status| status.warning()));
+        if let Some(state) = self.topo.current() {
+            for (keyspace, _) in state.catalog.relocations() {
+                let status = crate::RelocationStatus::of(self.topo, state, keyspace);
+                warnings.extend(status.and_then(|status| status.warning()));
+            }
+        }
         warnings.extend(self.topo.current().and_then(|state| {
             state.catalog.conversion_failure(state.catalog.failed_conversion()?)
         }));
@@ -467,7 +473,8 @@ impl Inspector<'_> {
                 let holders = layout.members().iter().filter(|member| member.weight > 0);
                 let centres: BTreeSet<&str> = holders.map(|member| &*member.dc).collect();
                 let factor: usize = centres.into_iter().map(factor_of).sum();
-                let fewest = layout.table().rows().map(|(_, row)| row.len()).min().unwrap_or(0);
+                let shared = layout.hash_space().iter().map(|id| layout.table().replicas(id).len());
+                let fewest = shared.min().unwrap_or(0);
                 if fewest < factor {
                     warnings.push(format!(
                         "some partitions have only {fewest} of {factor} replicas (the \
@@ -475,6 +482,7 @@ impl Inspector<'_> {
                          progress"
                     ));
                 }
+                warnings.extend(layout.keyspace_shortfalls());
                 let strays = layout.centres().into_iter();
                 warnings.extend(
                     strays.filter_map(|dc| super::status::health::stray_advice(layout, dc)),

@@ -74,6 +74,6 @@ fn floor(
         let reporting = holders.iter().filter(|index| has_reported[usize::from(**index)]);
         2 * reporting.count() > holders.len()
     };
-    let mut used = layout.partitions().iter().filter(|id| catalog.may_have_used(keyspace, *id));
+    let mut used = layout.all_partitions().filter(|id| catalog.may_have_used(keyspace, *id));
     if used.all(has_majority) { Some(floor) } else { None }
 }

@@ -368,7 +368,7 @@ impl Feed {
             }
             return match catalog.placement(keyspace) {
                 Placement::Single(partition) => vec![feed(partition)],
-                _ => layout.partitions().iter().map(feed).collect(),
+                _ => layout.partitions_of(catalog.pool(keyspace)).map(feed).collect(),
             };
         }
         Vec::new()

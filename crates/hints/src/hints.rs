@@ -192,6 +192,11 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         })
     }
 
+    /// The partitions that have hints, once for each target.
+    pub fn partitions(&self) -> impl Iterator<Item = &P> {
+        self.targets.values().flat_map(Target::partitions_with_hints)
+    }
+
     /// Total size of all hints.
     pub fn bytes(&self) -> u64 {
         self.totals.bytes

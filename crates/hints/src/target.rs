@@ -108,6 +108,11 @@ impl<P: Ord + Clone> Target<P> {
         &self.totals
     }
 
+    pub(crate) fn partitions_with_hints(&self) -> impl Iterator<Item = &P> {
+        let partitions = self.partitions.iter();
+        partitions.filter(|(_, partition)| partition.totals.count > 0).map(|(name, _)| name)
+    }
+
     /// The oldest hint's sequence number, or a lower bound for it.
     pub(crate) fn oldest(&self) -> Option<Seq> {
         let open = self.open.keys().map(|(_, seq)| *seq).min();

@@ -42,6 +42,11 @@ impl ClientRequest {
     #[must_use]
     pub fn partition(&self, view: &View) -> Option<PartitionId> {
         let placement = || view.catalog.placement(self.keyspace);
+        // Scans number the partitions of every pool from 0, so that any client reads all keys.
+        let in_pool = |partition| match placement() {
+            Placement::Key | Placement::Tag => view.catalog.in_pool(self.keyspace, partition),
+            _ => partition,
+        };
         match &self.operation {
             ClientOperation::Scan(_) | ClientOperation::Range(_)
                 if let Placement::Range(_) = placement()
@@ -50,20 +55,19 @@ impl ClientRequest {
                 view.catalog.owner_of_page(self.keyspace, &keys)
             }
             ClientOperation::Scan(_) if let Placement::Single(only) = placement() => Some(only),
-            ClientOperation::Scan(scan) => Some(scan.partition),
+            ClientOperation::Scan(scan) => Some(in_pool(scan.partition)),
             ClientOperation::Command(KeyCommand { journal: Some(chosen), .. }) => Some(*chosen),
             ClientOperation::Command(KeyCommand {
                 command: Command::Partition(command), ..
             }) => command.partition.try_into().ok().map(PartitionId),
-            ClientOperation::Range(range) => range.partition.map(|(_, id)| id).or_else(|| {
-                let RangeRead { prefix, start, end, .. } = &**range;
-                placement().partition_of_range(
-                    view.layout.as_ref()?.partitions(),
-                    prefix,
-                    start,
-                    end.as_deref(),
-                )
-            }),
+            ClientOperation::Range(range) => {
+                let RangeRead { prefix, start, end, partition, .. } = &**range;
+                let named = partition.map(|(_, id)| id).or_else(|| {
+                    let hash_space = view.layout.as_ref()?.hash_space();
+                    placement().partition_of_range(hash_space, prefix, start, end.as_deref())
+                });
+                named.map(in_pool)
+            }
             ClientOperation::Broadcast(Broadcast::Subscribe(_)) => Some(PartitionId(0)),
             operation => view.partition_in(self.keyspace, operation.key()?),
         }

@@ -271,7 +271,7 @@ impl<'a> Db<'a> {
         let mut retry = self.retry();
         loop {
             let count =
-                |view: &View| view.layout.as_ref().map(|layout| layout.partitions().count());
+                |view: &View| view.layout.as_ref().map(|layout| layout.hash_space().count());
             let fault = match self.exists(&retry).await {
                 Ok(false) => return self.admit(Right::Read).map(|()| 0),
                 // One scan reads all ranges in order.
@@ -289,7 +289,7 @@ impl<'a> Db<'a> {
     /// Those of the [partitions](Self::partitions) that can have keys with this prefix.
     pub(crate) fn narrow(self, partitions: u32, prefix: &[u8]) -> Range<u32> {
         let only = self.with_view(|view| {
-            let all = view.layout.as_ref()?.partitions();
+            let all = view.layout.as_ref()?.hash_space();
             self.placement.partition_of_range(all, prefix, &[], None)
         });
         match only.map(|partition| u32::from(partition.0)) {

@@ -12,6 +12,7 @@ const COLUMNS = [
   { title: "Keyspace", class: "name", cell: name },
   { title: "Mode", cell: (it) => h("span.tag", null, it.mode) },
   { title: "Placement", cell: placement },
+  { title: "Replication", cell: (it) => it.replication },
   { title: "Quorum", cell: (it) => it.consistency },
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
   { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : exactDuration(it.ttl_ms)) },
@@ -71,7 +72,10 @@ function name(keyspace) {
 
 function placement({ placement: current, conversion }) {
   if (!conversion) return current;
-  return badge("warn", `converting to ${conversion.placement}: ${conversion.phase}`);
+  const goal = conversion.placement === current
+    ? "copying to new replicas"
+    : `converting to ${conversion.placement}`;
+  return badge("warn", `${goal}: ${conversion.phase}`);
 }
 
 function commands(names, keyspace) {

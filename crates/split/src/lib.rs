@@ -19,6 +19,7 @@ mod neighbours;
 mod nodes;
 mod obstacles;
 mod planner;
+mod pool;
 mod relief;
 mod survey;
 mod threads;
@@ -29,6 +30,7 @@ pub use obstacles::Obstacle;
 #[cfg(feature = "mutants")]
 pub use planner::Mutant;
 pub use planner::{Planner, Step, size_limit};
+pub use pool::Departure;
 pub use survey::{Measurement, Move, Survey};
 pub use threads::{BUSY_THREADS_LABEL, BusyThreads};
 pub use waits::{WAITING_MOVES_LABEL, Waits};

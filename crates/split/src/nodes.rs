@@ -53,15 +53,17 @@ impl Nodes {
     pub fn of(view: &View, survey: &Survey) -> Self {
         let Some(layout) = &view.layout else { return Self::default() };
         let mut nodes = Self { is_rebalancing: layout.is_moving(), ..Self::default() };
+        let pool = view.catalog.pool(survey.keyspace);
         for member in layout.members() {
+            let may_store = layout.pools().may_store(pool, &member.dc);
             let is_usable = view.members.get(&member.id).is_some_and(ViewMember::is_usable);
             nodes.nodes.push(Node {
-                weight: f64::from(member.weight),
+                weight: if may_store { f64::from(member.weight) } else { 0.0 },
                 can_receive: (is_usable || member.id == view.me) && !view.is_disk_full(member.id),
                 busy_threads: threads::busy_threads(view, member.id),
             });
         }
-        for id in layout.partitions().iter() {
+        for id in layout.partitions_of(pool) {
             let replicas = layout.wanted(id).iter().map(|index| usize::from(*index)).collect();
             nodes.partitions.insert(id.0.into(), Partition { replicas, journal: None });
         }

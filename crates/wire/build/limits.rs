@@ -64,6 +64,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("UserState.tokens", 1 << 14),
     ("Layout.exclusions", 1 << 12),
     ("Layout.members", 1 << 16),
+    ("Layout.pools", 255),
     ("Layout.rows", 1 << 16),
     ("LayoutRow.replicas", 1 << 22),
     ("LayoutRow.fallbacks", 1 << 22),

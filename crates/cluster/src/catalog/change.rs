@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_journal::RangeMap;
 use kvorum_record::KeyspaceId;
-use kvorum_ring::{PartitionId, Placement};
+use kvorum_ring::{PartitionId, Placement, Replication};
 
 use super::{
     CacheSettings, Catalog, CatalogError, DEFAULT_KEYSPACE, Keyspace, KeyspaceOptions,
@@ -27,6 +27,24 @@ pub enum KeyspaceChange {
         ranges: Option<Arc<RangeMap>>,
         /// The settings that differ from the defaults.
         options: KeyspaceOptions,
+        /// Its replicas; `None` shares the cluster's.
+        replication: Option<OwnReplication>,
+    },
+    /// Starts to change a keyspace's replicas. A no-op if it has these as its own, or is getting
+    /// them.
+    Replicate {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// Its new replicas.
+        replication: OwnReplication,
+        /// Whether the change may be a [`Conversion`](super::Conversion), which rejects writes.
+        may_reject_writes: bool,
+    },
+    /// Records that the journals outside a keyspace's pool own no range, and have deleted their
+    /// rows.
+    RecordRangesLeft {
+        /// The storage id of those journals.
+        storage_id: KeyspaceId,
     },
     /// Changes some of a keyspace's settings.
     Alter {
@@ -113,6 +131,15 @@ pub enum KeyspaceChange {
     },
 }
 
+/// The replicas that a user requests for one keyspace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnReplication {
+    /// The replication factor in each data centre.
+    pub factors: Replication,
+    /// Whether a strong keyspace may have fewer than three replicas.
+    pub is_forced: bool,
+}
+
 impl KeyspaceChange {
     /// The creation of a keyspace with default settings.
     #[must_use]
@@ -128,7 +155,14 @@ impl KeyspaceChange {
         placement: Placement,
         options: KeyspaceOptions,
     ) -> Self {
-        Self::Create { name: name.into(), mode, placement, ranges: None, options }
+        Self::Create {
+            name: name.into(),
+            mode,
+            placement,
+            ranges: None,
+            options,
+            replication: None,
+        }
     }
 
     /// Whether its decision gives all replica sets a new version. That ends all terms, and a
@@ -140,13 +174,14 @@ impl KeyspaceChange {
 
 impl Catalog {
     /// Applies a change. Returns the catalog at the next version, or the current one if the change
-    /// is a no-op, and the first affected keyspace.
+    /// is a no-op, and the first affected keyspace. Replicas also need the layout, so only
+    /// [`Cluster::apply`](crate::Cluster::apply) changes those.
     ///
     /// # Errors
     /// Fails if the change is invalid.
     pub fn apply(&self, change: &KeyspaceChange) -> Result<(Self, Keyspace), CatalogError> {
         match change {
-            KeyspaceChange::Create { name, mode, placement, ranges, options } => {
+            KeyspaceChange::Create { name, mode, placement, ranges, options, .. } => {
                 check_name(name)?;
                 let settings = options.applied_to(Settings::initial(*mode));
                 let new =
@@ -154,6 +189,10 @@ impl Catalog {
                 self.create(new.placed(*placement, ranges.as_ref())?, options)
             }
             KeyspaceChange::Alter { name, options } => self.alter(self.clone(), name, options),
+            KeyspaceChange::Replicate { name, .. } => {
+                Ok((self.clone(), self.keyspaces[self.index_of(name)?].clone()))
+            }
+            KeyspaceChange::RecordRangesLeft { storage_id } => self.record_ranges_left(*storage_id),
             KeyspaceChange::Drop { name } => self.drop_keyspace(name),
             KeyspaceChange::SetDefaults { name, others, notifications, cache } => {
                 self.set_defaults(name, others, *notifications, *cache)

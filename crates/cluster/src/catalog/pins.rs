@@ -138,6 +138,7 @@ mod tests {
     /// A keyspace with the boundary `m`, as the last release stores it.
     fn unmarked() -> Catalog {
         let create = KeyspaceChange::Create {
+            replication: None,
             name: "db0".into(),
             mode: Mode::Strong,
             placement: Placement::Range(PartitionId(0)),

@@ -4,16 +4,18 @@
 use kvorum_record::{KeyspaceId, RowVersion};
 use kvorum_ring::Placement;
 
-use super::{CacheSettings, Catalog, CatalogError, Keyspace};
-use crate::Layout;
+use super::{CacheSettings, Catalog, CatalogError, Keyspace, Relocation};
+use crate::{Layout, PoolId};
 
-/// A change of a keyspace's placement in progress. The keyspace rejects writes meanwhile.
+/// A change of a keyspace's placement or pool in progress. The keyspace rejects writes meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conversion {
     /// The keyspace.
     pub keyspace: KeyspaceId,
     /// Its new placement.
     pub placement: Placement,
+    /// The pool that receives its copies.
+    pub pool: PoolId,
     /// Its new storage id.
     pub storage_id: KeyspaceId,
     /// What the members are doing.
@@ -57,18 +59,6 @@ impl ConversionPhase {
 }
 
 impl Conversion {
-    /// Builds a conversion from received or stored parts.
-    #[must_use]
-    pub fn new(
-        keyspace: KeyspaceId,
-        placement: Placement,
-        storage_id: KeyspaceId,
-        phase: ConversionPhase,
-        since: u64,
-    ) -> Self {
-        Self { keyspace, placement, storage_id, phase, since }
-    }
-
     fn has_switched(&self) -> bool {
         self.phase == ConversionPhase::Switching
     }
@@ -77,7 +67,10 @@ impl Conversion {
     #[inline]
     pub fn is_outdated(&self, layout: &Layout) -> bool {
         let has_changed = |partition| layout.row(partition).since != RowVersion(self.since);
-        !self.has_switched() && layout.partitions().iter().any(has_changed)
+        // The source is one of these two pools. Any other may be assigned or freed meanwhile.
+        let mut involved =
+            layout.partitions_of(PoolId::SHARED).chain(layout.partitions_of(self.pool));
+        !self.has_switched() && involved.any(has_changed)
     }
 }
 
@@ -178,8 +171,7 @@ impl Catalog {
     pub fn scaling_warning(&self, keyspace: KeyspaceId, layout: &crate::Layout) -> Option<String> {
         let Placement::Single(partition) = self.placement(keyspace) else { return None };
         let name = &self.by_id(keyspace)?.name;
-        let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
-        if nodes <= layout.wanted(partition).len() {
+        if layout.nodes_for(self.pool(keyspace)) <= layout.wanted(partition).len() {
             return None;
         }
         Some(format!(
@@ -283,6 +275,13 @@ impl Catalog {
             return Ok((self.clone(), keyspace));
         }
 
+        if keyspace.relocation.is_some_and(|pending| pending.awaits_ranges) {
+            let why = format!(
+                "the ranges of `{name}` are moving to its new replicas; wait for that, which \
+                 `kvctl status` shows"
+            );
+            return Err(refusal(name, &why));
+        }
         if self.ranges(keyspace.id).is_some() && !matches!(placement, Placement::Single(_)) {
             let why = if goal.is_some() {
                 format!(
@@ -321,24 +320,44 @@ impl Catalog {
             );
             return Err(refusal(name, &why));
         }
-        if let Some(other) = self.conversion().and_then(|running| self.by_id(running.keyspace)) {
-            let why = format!(
-                "`{0}` is being converted; wait for that, or run `kvctl keyspace convert {0} \
-                 --abort`",
-                other.name
-            );
-            return Err(refusal(name, &why));
-        }
+        self.check_no_conversion(name)?;
         Ok((self.with_attempt(keyspace.id, placement), keyspace))
     }
 
-    /// The next version, in which a conversion starts with an empty storage id.
+    /// Refuses a change of the keyspace `name` while any conversion runs.
+    pub(crate) fn check_no_conversion(&self, name: &str) -> Result<(), CatalogError> {
+        let Some(other) = self.conversion().and_then(|running| self.by_id(running.keyspace)) else {
+            return Ok(());
+        };
+        let why = format!(
+            "`{0}` is being converted; wait for that, or run `kvctl keyspace convert {0} --abort`",
+            other.name
+        );
+        Err(refusal(name, &why))
+    }
+
+    /// The next version, in which a conversion starts with an empty storage id. One that starts
+    /// again keeps its pool.
     pub fn with_attempt(&self, keyspace: KeyspaceId, placement: Placement) -> Self {
+        let pool = self.conversion_of(keyspace).map_or(self.pool(keyspace), |running| running.pool);
+        self.with_attempt_in(keyspace, placement, pool)
+    }
+
+    pub(super) fn with_attempt_in(
+        &self,
+        keyspace: KeyspaceId,
+        placement: Placement,
+        pool: PoolId,
+    ) -> Self {
         let mut next = self.without_attempt(keyspace);
-        let storage_id = next.storage.stage(keyspace);
-        let phase = ConversionPhase::Draining;
-        next.conversion =
-            Some(Conversion::new(keyspace, placement, storage_id, phase, next.version));
+        next.conversion = Some(Conversion {
+            keyspace,
+            placement: self.placement_in(pool, placement),
+            pool,
+            storage_id: next.storage.stage(keyspace),
+            phase: ConversionPhase::Draining,
+            since: next.version,
+        });
         next
     }
 
@@ -361,6 +380,14 @@ impl Catalog {
             ConversionPhase::Copying | ConversionPhase::Sealing => {
                 let keyspace = &mut next.keyspaces[self.index_of_id(running.keyspace)?];
                 keyspace.placement = running.placement;
+                if keyspace.pool != running.pool {
+                    keyspace.pool = running.pool;
+                    keyspace.relocation = Some(Relocation {
+                        since: self.version + 1,
+                        former_storage_id: self.storage_id(running.keyspace),
+                        awaits_ranges: false,
+                    });
+                }
                 // The switch raises the version floor, which also ends a pending truncation.
                 keyspace.clear_ranges();
                 if running.placement == Placement::Key {

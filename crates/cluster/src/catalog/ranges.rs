@@ -9,7 +9,7 @@ use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
 
 use super::{Catalog, CatalogError, Keyspace, Mode};
-use crate::Layout;
+use crate::{Layout, PoolId};
 
 /// The most ranges of one keyspace.
 pub const MAX_RANGES: usize = 1024;
@@ -56,7 +56,22 @@ impl Catalog {
         match self.placement_of_storage(id) {
             Placement::Single(only) => only == partition,
             // The map names the target of a move only afterwards.
-            _ => true,
+            Placement::Range(_) => {
+                self.is_in_pool(id, partition) || self.may_have_used(id, partition)
+            }
+            _ => self.is_in_pool(id, partition),
+        }
+    }
+
+    /// Whether requests to a keyspace may need a partition. That excludes the journals which its
+    /// ranges have left for its own pool.
+    #[must_use]
+    pub fn needs_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
+        match self.ranges(id) {
+            Some(ranges) if !self.is_in_pool(id, partition) => {
+                ranges.ranges().any(|(_, journal)| journal == u32::from(partition.0))
+            }
+            _ => self.uses_partition(id, partition),
         }
     }
 
@@ -94,13 +109,16 @@ impl Catalog {
     #[must_use]
     pub fn may_have_used(&self, id: KeyspaceId, partition: PartitionId) -> bool {
         let Some(keyspace) = self.owner(id) else { return true };
-        if self.conversion_of(keyspace.id).is_some() {
-            return true;
+        let pool = self.pool_of(partition);
+        if let Some(running) = self.conversion_of(keyspace.id) {
+            return pool == PoolId::SHARED || pool == running.pool;
         }
         match (keyspace.placement, &keyspace.claims) {
             (Placement::Single(only), _) => only == partition,
             (Placement::Range(_), Some(claims)) => claims.contains(&partition),
-            _ => true,
+            // Without claims, it is older than pools, and has begun in the shared one.
+            (Placement::Range(_), None) => pool == PoolId::SHARED || pool == keyspace.pool,
+            _ => pool == keyspace.pool,
         }
     }
 
@@ -113,6 +131,9 @@ impl Catalog {
             let what = "the keyspace of a move was truncated or dropped";
             return Err(CatalogError::Unfit { what });
         };
+        if !self.is_in_pool(keyspace.id, partition) {
+            return Err(CatalogError::Unfit { what: "the target of a move is in another pool" });
+        }
         let Some(mut claims) = keyspace.claims.clone() else { return Ok((self.clone(), keyspace)) };
         if !claims.insert(partition) {
             return Ok((self.clone(), keyspace));
@@ -124,8 +145,9 @@ impl Catalog {
     /// nodes that this journal cannot use, and it does not split by itself.
     pub fn range_warning(&self, keyspace: KeyspaceId, layout: &Layout) -> Option<String> {
         let partition = self.placement(keyspace).first_partition()?;
-        let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
-        if nodes <= layout.wanted(partition).len() || self.split_bytes(keyspace).is_some() {
+        let replicas = layout.wanted(self.in_pool(keyspace, partition)).len();
+        if layout.nodes_for(self.pool(keyspace)) <= replicas || self.split_bytes(keyspace).is_some()
+        {
             return None;
         }
         Some(range_remedy(&self.by_id(keyspace)?.name))

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use kvorum_quorum::{Level, Requirement};
 
 use super::{CatalogError, Settings};
-use crate::Layout;
+use crate::{Layout, PoolId};
 
 impl Settings {
-    /// Checks the consistency levels against the replica set of every partition.
+    /// Checks the consistency levels against the replica set of every partition in a pool.
     ///
     /// # Errors
     /// Fails if a minimum exceeds the number of replicas, or if a default level cannot be met or is
     /// below its minimum.
-    pub fn check(&self, layout: &Layout) -> Result<(), CatalogError> {
+    pub fn check(&self, layout: &Layout, pool: PoolId) -> Result<(), CatalogError> {
         let mut centres: Vec<&str> = layout.members().iter().map(|member| &*member.dc).collect();
         centres.sort_unstable();
         centres.dedup();
@@ -24,11 +24,11 @@ impl Settings {
         };
         // Deduplicate: many partitions share the same distribution over data centres.
         let rows: BTreeSet<Vec<u8>> = layout
-            .partitions()
-            .iter()
+            .partitions_of(pool)
             .map(|partition| layout.wanted(partition).iter().map(centre_of).collect())
             .collect();
-        let factors: Vec<u8> = centres.iter().map(|dc| layout.replication().factor(dc)).collect();
+        let replication = layout.pools().replication(pool);
+        let factors: Vec<u8> = centres.iter().map(|dc| replication.factor(dc)).collect();
         for row in rows {
             check_level("r", self.read.unwrap_or(Level::Quorum), self.min_read, &row, &factors)?;
             check_level("w", self.write.unwrap_or(Level::Quorum), self.min_write, &row, &factors)?;
@@ -115,16 +115,19 @@ mod tests {
             // The first node of a new data centre may join.
             (&layout(&["a", "a", "a", "b"]), settings("-", 2, "local_quorum", 2)),
         ] {
-            assert_eq!(settings.check(layout), Ok(()), "{settings:?}");
+            assert_eq!(settings.check(layout, PoolId::SHARED), Ok(()), "{settings:?}");
         }
     }
 
     #[test]
     fn a_minimum_above_the_replica_count_is_rejected() {
         let too_high = Err(CatalogError::MinimumTooHigh { kind: "w", minimum: 2, replicas: 1 });
-        assert_eq!(settings("-", 0, "all", 2).check(&layout(&["a"])), too_high);
+        assert_eq!(settings("-", 0, "all", 2).check(&layout(&["a"]), PoolId::SHARED), too_high);
         let too_high = Err(CatalogError::MinimumTooHigh { kind: "r", minimum: 255, replicas: 3 });
-        assert_eq!(settings("all", 255, "-", 0).check(&layout(&["a"; 3])), too_high);
+        assert_eq!(
+            settings("all", 255, "-", 0).check(&layout(&["a"; 3]), PoolId::SHARED),
+            too_high
+        );
     }
 
     #[test]
@@ -138,7 +141,7 @@ mod tests {
             replicas: 3,
             minimum: 3,
         };
-        assert_eq!(settings("-", 3, "-", 0).check(&three), Err(low));
+        assert_eq!(settings("-", 3, "-", 0).check(&three, PoolId::SHARED), Err(low));
         let low = CatalogError::DefaultTooLow {
             kind: "w",
             level: Level::One,
@@ -146,15 +149,15 @@ mod tests {
             replicas: 3,
             minimum: 2,
         };
-        assert_eq!(settings("-", 0, "one", 2).check(&three), Err(low));
+        assert_eq!(settings("-", 0, "one", 2).check(&three, PoolId::SHARED), Err(low));
         assert!(matches!(
-            settings("5", 0, "-", 0).check(&three),
+            settings("5", 0, "-", 0).check(&three, PoolId::SHARED),
             Err(CatalogError::LevelUnmet { kind: "r", .. })
         ));
         // A local quorum is two of two in the smaller data centre, and two of three in the larger.
         let two_centres = layout(&["a", "a", "a", "b", "b"]);
         assert!(matches!(
-            settings("local_quorum", 3, "-", 0).check(&two_centres),
+            settings("local_quorum", 3, "-", 0).check(&two_centres, PoolId::SHARED),
             Err(CatalogError::DefaultTooLow { .. })
         ));
     }

@@ -8,7 +8,8 @@ use kvorum_record::{NodeId, RowVersion};
 use kvorum_ring::{MAX_WEIGHT, PartitionId, Replication, balance_copysets};
 
 use super::draft::{Parts, placement_members};
-use super::{Layout, LayoutError, LayoutMember};
+use super::{Layout, LayoutError, LayoutMember, PoolOwner};
+use crate::PoolId;
 
 /// A change to the placement of data. Several can be in progress concurrently. To cancel one, apply
 /// its inverse.
@@ -54,8 +55,10 @@ pub enum LayoutChange {
         /// The new rack.
         rack: Option<Arc<str>>,
     },
-    /// Changes the replication factors.
+    /// Changes the cluster's replication factors.
     Replicate(Replication),
+    /// Changes the replication factors of a pool that belongs to a keyspace.
+    ReplicatePool(PoolId, PoolOwner),
 }
 
 /// A planned move of one replica between nodes.
@@ -90,12 +93,25 @@ impl Layout {
             let members = placement_members(&parts.members, &parts.removed);
             // Balancing keeps most of a readmitted node's old partitions; it must get all of them.
             parts.restore_readmitted(&mut held);
-            let mut wanted =
-                balance_copysets(self.partitions(), &parts.replication, &members, &held, &planned)?;
+            // Each pool is balanced by itself, so that every keyspace is spread evenly.
+            let size = self.hash_space.count() as usize;
+            let mut wanted = Vec::new();
+            for (pool, (held, planned)) in
+                parts.pools.ids().zip(held.chunks(size).zip(planned.chunks(size)))
+            {
+                let factors = parts.pools.replication(pool);
+                wanted.extend(balance_copysets(self.hash_space, factors, &members, held, planned)?);
+            }
             parts.restore_readmitted(&mut wanted);
-            let rows = self.partitions().iter().zip(&wanted);
-            if let Some((partition, _)) = rows.into_iter().find(|(_, row)| row.is_empty()) {
-                return Err(LayoutError::NoReplica { partition });
+            let mut rows = self.all_partitions().zip(&wanted);
+            if let Some((partition, _)) = rows.find(|(_, row)| row.is_empty()) {
+                return Err(match parts.pools.owner(self.pool_of(partition)) {
+                    Some(owner) => LayoutError::NoNodeForKeyspace {
+                        name: owner.keyspace.to_string(),
+                        replication: owner.replication.clone(),
+                    },
+                    None => LayoutError::NoReplica { partition },
+                });
             }
             let is_lost_or_back =
                 |node: &NodeId| parts.removed.contains(node) != self.removed.contains(node);
@@ -122,7 +138,7 @@ impl Layout {
     /// The moves that remain until the target placement is reached.
     pub fn moves(&self) -> impl Iterator<Item = Move> + '_ {
         let members = self.members.iter().map(|member| (member.id, member)).collect();
-        self.partitions().iter().flat_map(move |partition| {
+        self.all_partitions().flat_map(move |partition| {
             let mut draft = self.draft(partition);
             let has_begun = draft.busy().is_some();
             let steps = draft.take_steps(&self.removed, &members).into_iter().enumerate();
@@ -160,7 +176,11 @@ impl Parts {
                 rack.iter().for_each(|rack| member.rack = Arc::clone(rack));
             }),
             LayoutChange::Replicate(replication) => {
-                self.replication = replication.clone();
+                self.pools.shared = replication.clone();
+                Ok(())
+            }
+            LayoutChange::ReplicatePool(pool, owner) => {
+                self.set_owner(*pool, Some(owner.clone()));
                 Ok(())
             }
         }

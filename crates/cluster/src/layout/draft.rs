@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_quorum::ReplicaSet;
 use kvorum_record::{NodeId, RowVersion};
-use kvorum_ring::{MAX_FALLBACKS, Member, PartitionId, Partitions, Replication, VirtualNodeRing};
+use kvorum_ring::{MAX_FALLBACKS, Member, PartitionId, Partitions, VirtualNodeRing};
 
-use super::{Exclusion, Layout, LayoutError, LayoutMember, MemberIndex, Row};
+use super::{Exclusion, Layout, LayoutError, LayoutMember, MemberIndex, Pools, Row};
 
 /// Maximum number of concurrent moves per node. Each move adds a replica to its partition's writes.
 const MAX_CONCURRENT_MOVES: usize = 16;
@@ -220,7 +220,7 @@ impl Draft {
 /// A layout under construction.
 #[derive(Clone, Debug)]
 pub(super) struct Parts {
-    pub(super) replication: Replication,
+    pub(super) pools: Pools,
     pub(super) members: Vec<LayoutMember>,
     pub(super) removed: BTreeSet<NodeId>,
     /// In partition order.
@@ -304,7 +304,7 @@ impl Parts {
     pub(super) fn layout(
         mut self,
         epoch: u64,
-        partitions: Partitions,
+        hash_space: Partitions,
         pair_bytes: u32,
     ) -> Result<Layout, LayoutError> {
         let named =
@@ -317,15 +317,24 @@ impl Parts {
         self.removed.retain(|id| placed.contains(id));
         let ring = VirtualNodeRing::new(&placement_members(&self.members, &self.removed))?;
         let rows = self.by_index(|draft| draft.replicas().collect());
-        let mut starts = partitions.iter().map(|partition| partitions.start(partition));
+        let centres: BTreeMap<NodeId, &str> =
+            self.members.iter().map(|member| (member.id, &*member.dc)).collect();
+        let mut places =
+            self.pools.ids().flat_map(|pool| hash_space.iter().map(move |part| (pool, part)));
         let fallbacks = self.by_index(|draft| {
-            let walk = starts.next().map_or_default(|start| ring.walk(start));
-            let is_other = |node: &NodeId| draft.replicas().all(|replica| replica != *node);
-            walk.into_iter().filter(is_other).take(MAX_FALLBACKS).collect()
+            let (pool, part) = places.next().expect("each pool has a draft for each partition");
+            // A fallback stores hints, so it must be in one of the pool's data centres.
+            let is_suitable = |node: &NodeId| {
+                draft.replicas().all(|replica| replica != *node)
+                    && self.pools.may_store(pool, centres[node])
+            };
+            let walk = ring.walk(hash_space.start(part));
+            walk.into_iter().filter(is_suitable).take(MAX_FALLBACKS).collect()
         });
+        drop(places);
         let wanted = self.by_index(|draft| draft.wanted.clone());
-        let Self { replication, members, removed, drafts, exclusions } = self;
-        let layout = Layout::from_parts(epoch, replication, members, partitions, rows, fallbacks)?;
+        let Self { pools, members, removed, drafts, exclusions } = self;
+        let layout = Layout::from_parts(epoch, pools, members, hash_space, rows, fallbacks)?;
         let layout = layout.with_rows(drafts.iter().map(Draft::row)).with_exclusions(exclusions);
         layout.with_plan(wanted, removed)?.with_pair_bytes(pair_bytes)
     }
@@ -371,8 +380,8 @@ impl Layout {
         let before = slots(&parts);
         revise(&mut parts)?;
         let is_same = parts.members == self.members && slots(&parts) == before;
-        if !is_same || parts.removed != self.removed || parts.replication != self.replication {
-            let layout = parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes)?;
+        if !is_same || parts.removed != self.removed || parts.pools != self.pools {
+            let layout = parts.layout(self.epoch + 1, self.hash_space, self.pair_bytes)?;
             let layout = layout.with_leading_centre(self.leading_centre.clone());
             return Ok(layout.with_transfer_rate(self.transfer_rate));
         }
@@ -384,10 +393,10 @@ impl Layout {
 
     fn parts(&self) -> Parts {
         Parts {
-            replication: self.replication.clone(),
+            pools: self.pools.clone(),
             members: self.members.clone(),
             removed: self.removed.clone(),
-            drafts: self.partitions().iter().map(|partition| self.draft(partition)).collect(),
+            drafts: self.all_partitions().map(|partition| self.draft(partition)).collect(),
             exclusions: self.exclusions.to_vec(),
         }
     }
@@ -438,7 +447,9 @@ impl Layout {
     ) -> Self {
         let revised = self.revised(|parts| {
             for partition in partitions {
-                parts.drafts[usize::from(partition.0)].mark_lost(node, &parts.removed, now);
+                if let Some(draft) = parts.drafts.get_mut(usize::from(partition.0)) {
+                    draft.mark_lost(node, &parts.removed, now);
+                }
             }
             Ok(())
         });

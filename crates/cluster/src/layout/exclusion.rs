@@ -88,7 +88,7 @@ impl Layout {
             before.must_keep(node, *partition)
                 || reason == ExclusionReason::Lost && before.holders(*partition).contains(&index)
         };
-        let partitions = before.partitions().iter().filter(was_lost_with).collect();
+        let partitions = before.all_partitions().filter(was_lost_with).collect();
         let others = self.exclusions.iter().filter(|exclusion| exclusion.node != node).cloned();
         let exclusions = others.chain([Exclusion { node, name, reason, partitions }]).collect();
         self.with_exclusions(exclusions)

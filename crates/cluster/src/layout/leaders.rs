@@ -33,9 +33,11 @@ impl Layout {
     pub fn ordered_targets(&self, shards: impl Fn(&NodeId) -> u16) -> Vec<Vec<NodeId>> {
         let members = self.members.iter().map(|member| (member.id, member)).collect();
         let target = |partition| self.draft(partition).final_holders(&self.removed, &members);
-        let mut targets: Vec<_> = self.partitions().iter().map(target).collect();
+        let mut targets: Vec<_> = self.all_partitions().map(target).collect();
         let members = placement_members(&self.members, &self.removed);
-        balance_leaders(&mut targets, &members, shards, self.leading_centre());
+        for of_pool in targets.chunks_mut(self.hash_space.count() as usize) {
+            balance_leaders(of_pool, &members, &shards, self.leading_centre());
+        }
         targets
     }
 

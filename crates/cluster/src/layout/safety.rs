@@ -10,6 +10,7 @@ use kvorum_record::{NodeId, RowVersion};
 use kvorum_ring::Replication;
 
 use super::{Layout, LayoutChange, LayoutError, LayoutMember};
+use crate::PoolId;
 
 /// A node is overloaded when it holds more than this multiple of its weighted share.
 const OVERLOAD: f64 = 1.25;
@@ -48,29 +49,40 @@ impl Layout {
         now: RowVersion,
     ) -> Result<Self, LayoutError> {
         let next = self.changed(change, now)?;
-        match self.hazard(change, &next) {
-            Some(hazard) => Err(LayoutError::Unsafe { why: hazard.to_string() }),
-            None => Ok(next),
+        // Each pool is judged by itself. The weakest partition of all would be one that has no
+        // replica in a data centre anyway, and would hide what the others lose there.
+        for pool in self.pools.in_use() {
+            let Some(hazard) = self.hazard(pool, change, &next) else { continue };
+            let why = match self.pools.owner(pool) {
+                Some(owner) => format!("in keyspace `{}`, {hazard}", owner.keyspace),
+                None => hazard.to_string(),
+            };
+            return Err(LayoutError::Unsafe { why });
         }
+        Ok(next)
     }
 
-    fn hazard(&self, change: &LayoutChange, next: &Self) -> Option<Hazard> {
+    fn hazard(&self, pool: PoolId, change: &LayoutChange, next: &Self) -> Option<Hazard> {
         let destination = match change {
             // Its replicas are lost already; the removal only starts their reconstruction.
             LayoutChange::Remove { .. } | LayoutChange::RemoveMany { .. } => return None,
             LayoutChange::Set { dc, .. } => dc.as_ref(),
             LayoutChange::Replace { new, .. } => Some(&new.dc),
-            LayoutChange::Add(_) | LayoutChange::Leave(_) | LayoutChange::Replicate(_) => None,
+            LayoutChange::Add(_)
+            | LayoutChange::Leave(_)
+            | LayoutChange::Replicate(_)
+            | LayoutChange::ReplicatePool(..) => None,
         };
         if let Some(dc) = destination.filter(|dc| !self.has_centre(dc)) {
             return Some(Hazard::UnknownCentre { dc: dc.to_string() });
         }
         self.centres().into_iter().find_map(|dc| {
-            let before = self.spread(dc);
-            let after = next.spread(dc);
+            let before = self.spread(pool, dc);
+            let after = next.spread(pool, dc);
             let dc = dc.to_owned();
             if before.replicas > 0 && after.replicas == 0 {
-                let is_planned = matches!(change, LayoutChange::Leave(_)) && next.is_redundant();
+                let is_planned =
+                    matches!(change, LayoutChange::Leave(_)) && next.is_redundant(pool);
                 return match change {
                     _ if is_planned => None,
                     LayoutChange::Replicate(_) => Some(Hazard::DropsCentre { dc }),
@@ -90,7 +102,7 @@ impl Layout {
 
     /// Whether the replication setting names this data centre, or an active member is in it.
     pub fn has_centre(&self, dc: &str) -> bool {
-        matches!(&self.replication, Replication::Centres(factors) if factors.contains_key(dc))
+        matches!(self.replication(), Replication::Centres(factors) if factors.contains_key(dc))
             || self.active_in(dc).next().is_some()
     }
 
@@ -119,7 +131,10 @@ impl Layout {
                  the wrong rack, run `kvctl node set {name} --rack RACK`; otherwise add nodes to \
                  this rack",
                 names.join(", "),
-                self.wanted_share(first.id),
+                self.partitions_of(PoolId::SHARED)
+                    .flat_map(|partition| self.wanted(partition))
+                    .filter(|index| Some(**index) == self.index_of(first.id))
+                    .count(),
                 name = first.name,
             )
         };
@@ -129,7 +144,8 @@ impl Layout {
     /// The overloaded members of a data centre, each with the share that its weight calls for.
     fn overloaded(&self, dc: &str) -> Vec<(&LayoutMember, f64)> {
         let mut shares: BTreeMap<NodeId, f64> = BTreeMap::new();
-        for index in self.wanted.iter().flatten() {
+        // Other pools have other factors, so their shares say nothing about the racks.
+        for index in self.partitions_of(PoolId::SHARED).flat_map(|id| self.wanted(id)) {
             *shares.entry(self.members[usize::from(*index)].id).or_default() += 1.0;
         }
         let share = |member: &LayoutMember| shares.get(&member.id).copied().unwrap_or(0.0);
@@ -138,7 +154,7 @@ impl Layout {
         members.sort_by_key(|member| core::cmp::Reverse(member.weight));
         let mut replicas: f64 = members.iter().map(|member| share(member)).sum();
         let mut weight: f64 = members.iter().map(|member| f64::from(member.weight)).sum();
-        let all = f64::from(self.partitions().count());
+        let all = f64::from(self.hash_space.count());
         let overloaded = members.into_iter().filter_map(|member| {
             let fair = (replicas * f64::from(member.weight) / weight).min(all);
             replicas -= fair;
@@ -148,20 +164,21 @@ impl Layout {
         overloaded.collect()
     }
 
-    fn active_in<'a>(&'a self, dc: &str) -> impl Iterator<Item = &'a LayoutMember> {
+    pub(crate) fn active_in<'a>(&'a self, dc: &str) -> impl Iterator<Item = &'a LayoutMember> {
         self.members.iter().filter(move |member| member.weight > 0 && *member.dc == *dc)
     }
 
     /// Whether every data centre meets its replication factor, with at least two replicas in all.
-    fn is_redundant(&self) -> bool {
-        let replicas = |dc: &&str| self.spread(dc).replicas;
+    fn is_redundant(&self, pool: PoolId) -> bool {
+        let replicas = |dc: &&str| self.spread(pool, dc).replicas;
+        let replication = self.pools.replication(pool);
         let centres = self.centres();
-        centres.iter().all(|dc| replicas(dc) >= usize::from(self.replication.factor(dc)))
+        centres.iter().all(|dc| replicas(dc) >= usize::from(replication.factor(dc)))
             && centres.iter().map(replicas).sum::<usize>() > 1
     }
 
-    fn spread(&self, dc: &str) -> Spread {
-        let of_partition = |replicas: &Vec<u16>| {
+    fn spread(&self, pool: PoolId, dc: &str) -> Spread {
+        let of_partition = |replicas: &[u16]| {
             let members = replicas.iter().map(|index| &self.members[usize::from(*index)]);
             let local = members.filter(|member| *member.dc == *dc);
             let racks: BTreeSet<&str> = local.clone().map(|member| &*member.rack).collect();
@@ -171,6 +188,7 @@ impl Layout {
             replicas: a.replicas.min(b.replicas),
             racks: a.racks.min(b.racks),
         };
-        self.wanted.iter().map(of_partition).reduce(weakest).unwrap_or_default()
+        let targets = self.partitions_of(pool).map(|partition| self.wanted(partition));
+        targets.map(of_partition).reduce(weakest).unwrap_or_default()
     }
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use kvorum_record::{NodeId, ShardIndex, StoredKey};
 use kvorum_ring::PartitionId;
 
-use crate::{Catalog, Conversion, Layout};
+use crate::{Catalog, Conversion, Layout, PoolId};
 
 /// A summary of the hints stored for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,7 +134,8 @@ pub struct Divergence {
     pub first: StoredKey,
 }
 
-/// A shard's progress in a conversion or a truncation. It supersedes that shard's earlier reports.
+/// A shard's progress in conversions, truncations and relocations. It supersedes that shard's
+/// earlier reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConversionReport {
     /// The reporting shard.
@@ -145,6 +146,31 @@ pub struct ConversionReport {
     pub progress: Progress,
     /// `None` unless a truncation is pending.
     pub highest: Option<HighestVersion>,
+    /// `None` unless a keyspace has a [relocation](crate::Relocation).
+    pub cleared: Option<ClearedPools>,
+}
+
+/// The pools of which a shard or a node has no copy or hint left that a relocation must delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClearedPools {
+    /// The report covers the relocations that began up to this catalog version.
+    pub since: u64,
+    /// One bit for each pool, with the shared pool's in the lowest.
+    pub pools: u64,
+}
+
+impl ClearedPools {
+    /// Whether the report confirms the relocation into `pool` that began in version `since`.
+    #[must_use]
+    pub fn confirms(self, pool: PoolId, since: u64) -> bool {
+        self.since >= since && self.pools >> pool.0 & 1 == 1
+    }
+
+    /// What both reports confirm.
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        Self { since: self.since.min(other.since), pools: self.pools & other.pools }
+    }
 }
 
 /// The highest version in the partitions of a shard or a node, once it knows of a truncation.
@@ -162,7 +188,7 @@ impl HighestVersion {
     /// Covers no partition yet. `None` if no truncation is pending.
     pub fn wanted(catalog: &Catalog, layout: &Layout) -> Option<Self> {
         let truncation = catalog.last_pending_truncation()?;
-        let replica_sets = layout.partitions().iter().map(|id| layout.row(id).since.0).max()?;
+        let replica_sets = layout.all_partitions().map(|id| layout.row(id).since.0).max()?;
         Some(Self { truncation, replica_sets, version: 0 })
     }
 

@@ -55,7 +55,7 @@ impl ClusterChange {
     /// Whether the change may share a version with others. Replica sets change once per version.
     fn is_batchable(&self) -> bool {
         let Self::Keyspace(change) = self else { return false };
-        !change.renews_replica_sets()
+        !change.renews_replica_sets() && !matches!(change, KeyspaceChange::Replicate { .. })
     }
 }
 
@@ -229,6 +229,11 @@ pub(crate) fn check_members(
     change: &KeyspaceChange,
     next: &Catalog,
 ) -> Result<(), ChangeError> {
+    if let KeyspaceChange::Replicate { name, .. } = change
+        && next.conversion() != current.catalog.conversion()
+    {
+        conversion::check_start(topo, current, name)?;
+    }
     if let KeyspaceChange::Convert { name, .. } = change
         && *next != *current.catalog
     {

@@ -302,7 +302,7 @@ fn with_leading_centre(
 ) -> Result<Cluster, ChangeError> {
     let layout = current.layout.as_ref().ok_or_else(no_layout)?;
     let mut centres = Vec::from_iter(layout.centres());
-    centres.retain(|centre| layout.replication().factor(centre) > 0);
+    centres.retain(|centre| layout.uses_centre(centre));
     if let Some(dc) = dc.as_deref().filter(|dc| !centres.contains(dc)) {
         return Err(ChangeError::refused(format!(
             "no data centre called {dc} holds replicas: name one of {}, or `any`",

@@ -13,7 +13,7 @@ use super::peer_tls;
 use crate::context::Context;
 use crate::membership::candidate;
 use crate::topology::Topology;
-use crate::{MemberMeta, Note, conversion, truncation};
+use crate::{MemberMeta, Note, conversion, relocation, truncation};
 
 /// How long a voter may be down before it is replaced.
 const VOTER_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,6 +75,7 @@ impl Maintenance {
                     || peer_tls::is_due(topo, current)
                     || conversion::next_state(topo, current).is_some()
                     || truncation::next_state(topo, current).is_some()
+                    || relocation::next_state(topo, current).is_some()
                     || departed(topo, current).is_some()
                     || current.with_present_voters(&electable(topo, current)).is_some()
                     || self.leaders.is_due(topo, current)
@@ -118,6 +119,7 @@ impl Maintenance {
         forgotten
             .or_else(|| truncation::next_state(topo, current))
             .or_else(|| conversion::next_state(topo, current))
+            .or_else(|| relocation::next_state(topo, current))
             .or_else(|| current.with_present_voters(&electable(topo, current)))
             .or_else(|| leaders::next_state(topo, current))
     }

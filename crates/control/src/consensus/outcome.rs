@@ -47,6 +47,7 @@ impl From<CatalogError> for ChangeError {
             CatalogError::Exists { .. } => ChangeErrorKind::Exists,
             CatalogError::Missing { .. } => ChangeErrorKind::Missing,
             CatalogError::Placement { .. }
+            | CatalogError::Replication { .. }
             | CatalogError::Overridden { .. }
             | CatalogError::Permanent
             | CatalogError::Protected { .. }

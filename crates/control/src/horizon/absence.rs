@@ -51,7 +51,7 @@ pub(crate) fn next_state(
         return None;
     }
     // A replica of every partition prevents all checkpoints anyway.
-    if layout.share(absent) == layout.partitions().count() as usize {
+    if layout.share(absent) == layout.partition_count() as usize {
         return None;
     }
     let rules = AbsenceRules { excused: Some(absent), horizon_ms, ..rules };
@@ -94,7 +94,7 @@ pub(crate) fn keep_current(topo: Topology<'_>, next: Cluster, reports_loss: bool
 fn loses(old: &Layout, next: &Layout, version: RowVersion) -> bool {
     let is_kept = |id| next.index_of(id).is_some() && !next.is_removed(id);
     let mut members = old.members().iter().map(|member| member.id);
-    let mut rows = next.partitions().iter().map(|partition| next.row(partition));
+    let mut rows = next.all_partitions().map(|partition| next.row(partition));
     members.any(|id| !old.is_removed(id) && !is_kept(id))
         || rows.any(|row| row.since == version && !row.silent.is_empty())
 }
@@ -104,5 +104,5 @@ fn loses(old: &Layout, next: &Layout, version: RowVersion) -> bool {
 fn is_watched(layout: &Layout) -> bool {
     let replicas = layout.table().rows().flat_map(|(_, replicas)| replicas);
     replicas.collect::<BTreeSet<_>>().len() == layout.members().len()
-        && layout.partitions().iter().all(|partition| layout.holders(partition).len() > 1)
+        && layout.all_partitions().all(|partition| layout.holders(partition).len() > 1)
 }

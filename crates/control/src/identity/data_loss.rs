@@ -265,7 +265,7 @@ impl DataLoss {
         }
         if !self.corruption.unrecorded.is_empty() {
             let is_affected = |id: &PartitionId| self.corruption.unrecorded.contains(id);
-            let affected: Vec<_> = layout.partitions().iter().filter(is_affected).collect();
+            let affected: Vec<_> = layout.all_partitions().filter(is_affected).collect();
             let next = current.with_lost_in(Self::corruption_change(topo.members), &affected);
             return Some(next.with_blank_partitions(topo.me, incomplete));
         }

@@ -1,6 +1,7 @@
-//! Gossips each member's progress in a conversion, and its highest version after a truncation.
+//! Gossips each member's progress in a conversion or a relocation, and its highest version after a
+//! truncation.
 
-use kvorum_cluster::{Conversion, HighestVersion, Progress};
+use kvorum_cluster::{ClearedPools, Conversion, HighestVersion, Progress};
 use kvorum_gossip::Reader;
 use kvorum_record::NodeId;
 
@@ -8,6 +9,7 @@ use super::Membership;
 
 pub(super) const KEY: &str = "convert";
 pub(super) const VERSION_KEY: &str = "highest";
+pub(super) const CLEARED_KEY: &str = "cleared";
 
 impl Membership {
     pub(crate) fn announce_conversion(&mut self, of: &Conversion, progress: Progress) {
@@ -40,6 +42,16 @@ impl Membership {
             expired_ms: next()?,
             has_failed: next()? == 1,
         })
+    }
+
+    pub(crate) fn announce_cleared_pools(&mut self, cleared: ClearedPools) {
+        self.announce_numbers(CLEARED_KEY, [cleared.since, cleared.pools]);
+    }
+
+    pub(crate) fn cleared_pools(&self, id: NodeId) -> Option<ClearedPools> {
+        let member = self.gossip.member(&id)?;
+        let mut reader = Reader::new(member.record().get(CLEARED_KEY)?);
+        Some(ClearedPools { since: reader.number().ok()?, pools: reader.number().ok()? })
     }
 
     /// Returns whether it is the first announcement for its truncation.

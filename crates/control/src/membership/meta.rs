@@ -48,6 +48,7 @@ pub(crate) fn affects_view(key: &str) -> bool {
         && !matches!(key, super::usage::BYTES_KEY | super::usage::REQUESTS_KEY)
         && key != super::verify::KEY
         && !matches!(key, super::conversion::KEY | super::conversion::VERSION_KEY)
+        && key != super::conversion::CLEARED_KEY
         && key != super::redis_placement::KEY
         && key != super::shards::KEY
 }

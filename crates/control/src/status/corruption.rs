@@ -16,7 +16,7 @@ impl Inspector<'_> {
         let mut problems = Vec::new();
         let Some(current) = self.topo.current() else { return problems };
         let Some(layout) = &current.layout else { return problems };
-        if !layout.partitions().iter().any(|partition| layout.is_lost(partition)) {
+        if !layout.all_partitions().any(|partition| layout.is_lost(partition)) {
             return problems;
         }
         for (id, labels) in self.topo.members.labels() {

@@ -261,14 +261,14 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
 
 /// The partitions that have no copy left.
 pub(super) fn lost_partitions(layout: &Layout) -> Option<Problem> {
-    let lost: Vec<_> = layout.partitions().iter().filter(|id| layout.is_lost(*id)).collect();
+    let lost: Vec<_> = layout.all_partitions().filter(|id| layout.is_lost(*id)).collect();
     if lost.is_empty() {
         return None;
     }
     let message = format!(
         "{} of {} partitions have lost their data, and reject requests: {}",
         lost.len(),
-        layout.partitions().count(),
+        layout.partition_count(),
         layout.describe_loss(&lost)
     );
     Some(Problem::new(ProblemKind::DataLost, None, message))
@@ -290,11 +290,15 @@ fn missing_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
     if let Replication::Centres(factors) = layout.replication() {
         centres.extend(factors.keys().map(String::as_str));
     }
-    centres.into_iter().filter_map(|dc| {
-        let members = || layout.members().iter().filter(|member| &*member.dc == dc);
-        let partitions = layout.partitions().count() as usize;
-        let actual: usize = members().map(|member| layout.share(member.id)).sum();
-        let target: usize = members().map(|member| layout.wanted_share(member.id)).sum();
+    let of_keyspaces = layout.keyspace_shortfalls().into_iter();
+    let of_keyspaces =
+        of_keyspaces.map(|message| Problem::new(ProblemKind::UnderReplicated, None, message));
+    let of_cluster = centres.into_iter().filter_map(|dc| {
+        let is_there = |index: &u16| *layout.members()[usize::from(*index)].dc == *dc;
+        let shared = layout.hash_space().iter();
+        let partitions = layout.hash_space().count() as usize;
+        let actual = shared.clone().flat_map(|id| layout.holders(id)).filter(is_there).count();
+        let target = shared.flat_map(|id| layout.wanted(id)).copied().filter(is_there).count();
         let factor = usize::from(layout.replication().factor(dc));
         // A whole data centre is decommissioned first, and dropped from the setting afterwards.
         let is_leaving = target == 0 && actual > 0;
@@ -311,7 +315,8 @@ fn missing_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
             message = format!("{message}. {advice}");
         }
         Some(Problem::new(ProblemKind::UnderReplicated, None, message))
-    })
+    });
+    of_cluster.chain(of_keyspaces)
 }
 
 /// How to correct a node that is alone in a data centre that no setting names. The initial nodes
@@ -337,7 +342,7 @@ pub(crate) fn stray_advice(layout: &Layout, dc: &str) -> Option<String> {
 fn unused_nodes(layout: &Layout) -> impl Iterator<Item = Problem> {
     let unused = layout.members().iter().filter(|member| {
         let is_empty = layout.share(member.id) == 0;
-        member.weight > 0 && layout.replication().factor(&member.dc) == 0 && is_empty
+        member.weight > 0 && !layout.uses_centre(&member.dc) && is_empty
     });
     unused.map(|member| {
         let (name, dc) = (&member.name, &member.dc);

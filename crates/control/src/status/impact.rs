@@ -23,7 +23,7 @@ impl Inspector<'_> {
         let broken = members.iter().filter(is_broken).map(|member| member.id).collect();
         let lost = view.lost_quorums(&broken);
         let outages = outages(members);
-        let requests = failing_requests(&lost, layout.partitions().count());
+        let requests = failing_requests(&lost, layout.partition_count());
         for outage in &outages {
             let mut problem = outage.problem();
             if requests.is_none() {

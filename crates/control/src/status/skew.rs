@@ -18,7 +18,7 @@ impl Inspector<'_> {
     /// Names only the worst partition.
     pub(super) fn skew_warning(&self, unit: UsageUnit) -> Option<String> {
         let catalog = &self.topo.current()?.catalog;
-        let layout = self.topo.layout().filter(|layout| layout.partitions().count() > 1)?;
+        let layout = self.topo.layout().filter(|layout| layout.hash_space().count() > 1)?;
         let mut total: f64 = 0.0;
         let mut reported: BTreeMap<_, Vec<f64>> = BTreeMap::new();
         for (member, _) in self.topo.remaining().filter(|(member, _)| member.state().is_live()) {
@@ -37,7 +37,7 @@ impl Inspector<'_> {
             };
             let amount = sum / copies;
             let typical =
-                (total - sum).max(0.0) / copies / f64::from(layout.partitions().count() - 1);
+                (total - sum).max(0.0) / copies / f64::from(layout.hash_space().count() - 1);
             if amount < least.max(FACTOR * typical) || catalog.conversion_of(keyspace).is_some() {
                 return None;
             }

@@ -71,7 +71,7 @@ impl Inspector<'_> {
         if spread.largest.is_empty() {
             spread.typical = 1.0;
         }
-        let total: f64 = layout.partitions().iter().map(|partition| spread.of(partition)).sum();
+        let total: f64 = layout.all_partitions().map(|partition| spread.of(partition)).sum();
         let targets = layout.ordered_targets(|id| self.topo.members.presumed_shards(*id));
         let mut workloads: BTreeMap<NodeId, NodeWorkload> = BTreeMap::new();
         let mut pairs = BTreeSet::new();
@@ -112,7 +112,7 @@ impl Inspector<'_> {
                 continue;
             }
             let mut loads = vec![0.0; layout.members().len()];
-            for partition in layout.partitions().iter() {
+            for partition in layout.all_partitions() {
                 for index in layout.holders(partition) {
                     loads[usize::from(index)] += spread.of(partition);
                 }
@@ -193,14 +193,14 @@ impl Inspector<'_> {
         let holders = layout.members().iter().filter(|member| member.weight > 0);
         let shards = holders.filter_map(|member| self.topo.members.shards(member.id));
         let threads: usize = shards.map(usize::from).sum();
-        let replicas: usize = layout.partitions().iter().map(|id| layout.wanted(id).len()).sum();
+        let replicas: usize = layout.all_partitions().map(|id| layout.wanted(id).len()).sum();
         if threads < MIN_THREADS || threads * REPLICAS_PER_THREAD <= replicas {
             return None;
         }
         Some(format!(
             "{threads} shard threads share only {} partitions, so more nodes or cores add little; \
              to grow further, restore a backup into a cluster with more --partitions",
-            layout.partitions().count()
+            layout.partition_count()
         ))
     }
 
@@ -220,13 +220,13 @@ impl Inspector<'_> {
             }
         }
         let least = if unit == UsageUnit::Bytes { MIN_BYTES } else { MIN_REQUESTS };
-        let partitions = layout.partitions();
+        let partitions = layout.partition_count();
         // One that is merely the largest by chance would count twice.
-        let least = least.max(2.0 * total / f64::from(partitions.count().max(4)));
+        let least = least.max(2.0 * total / f64::from(partitions.max(4)));
         largest
-            .retain(|(partition, _), amount| *amount >= least && partitions.contains(*partition));
+            .retain(|(partition, _), amount| *amount >= least && layout.has_partition(*partition));
         let rest = total - largest.values().sum::<f64>();
-        Spread { largest, typical: rest.max(0.0) / f64::from(partitions.count()) }
+        Spread { largest, typical: rest.max(0.0) / f64::from(partitions) }
     }
 }
 

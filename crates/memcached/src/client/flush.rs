@@ -193,7 +193,7 @@ impl Plan {
         if let Placement::Single(_) | Placement::Range(_) = view.catalog.placement(keyspace) {
             return Some(Self { keyspace, storage_id, journals: vec![Address::FirstKey] });
         }
-        let partitions = view.layout.as_ref()?.partitions().count() as usize;
+        let partitions = view.layout.as_ref()?.hash_space().count() as usize;
         let mut keys = BTreeMap::new();
         let mut number = 0_u64;
         while keys.len() < partitions {

@@ -490,7 +490,7 @@ impl Context {
 
     /// The partitions of this shard that this node replicates.
     pub(crate) fn held(&self) -> impl Iterator<Item = PartitionId> + '_ {
-        let all = self.view.layout.iter().flat_map(|layout| layout.partitions().iter());
+        let all = self.view.layout.iter().flat_map(|layout| layout.all_partitions());
         all.filter(|partition| self.owns(*partition) && self.holds(*partition))
     }
 

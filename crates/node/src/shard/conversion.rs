@@ -1,5 +1,8 @@
 //! A shard's part in each phase of a conversion. `docs/internals/placement.md` has the rules.
-//! Its reports also carry the highest version, for the truncation of a keyspace with ranges.
+//! Its reports also carry the highest version, for the truncation of a keyspace with ranges,
+//! and the pools that it has cleared for a relocation.
+
+mod relocation;
 
 use core::time::Duration;
 
@@ -11,6 +14,8 @@ use crate::shard::leader;
 use crate::shard::leader::partitions::has_settled;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::{LogSeq, PlacementMutant, ShardEffect};
+
+pub(crate) use relocation::Leftovers;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -28,9 +33,18 @@ impl Converter {
     }
 
     /// Follows the view, and reports.
-    pub(crate) fn advance(&mut self, env: &mut Env<'_>, is_drained: bool) {
+    pub(crate) fn advance(
+        &mut self,
+        env: &mut Env<'_>,
+        is_drained: bool,
+        leftovers: Option<Leftovers>,
+    ) {
         self.advance_phase(env, is_drained);
-        if self.running.is_none() && env.cx.view().catalog.last_pending_truncation().is_none() {
+        let cleared = relocation::cleared_pools(env, leftovers.as_ref());
+        if self.running.is_none()
+            && cleared.is_none()
+            && env.cx.view().catalog.last_pending_truncation().is_none()
+        {
             self.next_report = None;
             return;
         }
@@ -42,6 +56,7 @@ impl Converter {
                 of: self.running,
                 progress: env.state.converted,
                 highest: highest_version(env),
+                cleared,
             };
             env.cx.emit(ShardEffect::ConversionReport(report));
         }

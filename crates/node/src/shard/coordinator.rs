@@ -51,6 +51,16 @@ pub(crate) struct Coordinator {
     decisions: Vec<quorum::Effect>,
     /// This shard's part in the current conversion.
     pub(crate) converted: Progress,
+    /// What is known of the storage ids that relocations have retired.
+    pub(crate) former_data: BTreeMap<KeyspaceId, FormerData>,
+}
+
+/// The records that a keyspace has left in the shared pool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FormerData {
+    /// A scan is looking for them.
+    Checking,
+    Deleted,
 }
 
 impl Layer for Coordinator {
@@ -244,7 +254,7 @@ fn reroute(
 
 /// Draws a new actor for each partition that this node has stopped replicating since `before`.
 pub(crate) fn leave_partitions(env: &mut Env<'_>, before: &View) {
-    for partition in before.layout.iter().flat_map(|layout| layout.partitions().iter()) {
+    for partition in before.layout.iter().flat_map(|layout| layout.all_partitions()) {
         if before.holds(partition) && !env.cx.holds(partition) {
             env.state.left.insert(partition, env.cx.clock().draw());
         }
@@ -256,7 +266,7 @@ pub(crate) fn leave_partitions(env: &mut Env<'_>, before: &View) {
 pub(crate) fn leave_converted_keys(env: &mut Env<'_>) {
     env.state.started_writes.forget_until(env.cx.now().elapsed);
     let view = Arc::clone(env.cx.view());
-    for partition in view.layout.iter().flat_map(|layout| layout.partitions().iter()) {
+    for partition in view.layout.iter().flat_map(|layout| layout.all_partitions()) {
         if env.cx.owns(partition) && !env.cx.is_complete(partition, view.me) {
             env.state.left.insert(partition, env.cx.clock().draw());
         }

@@ -207,7 +207,10 @@ impl Shard {
 
     fn advance_conversion(&mut self) {
         let is_drained = conversion::is_drained(&mut self.parts.leader(), self.hints.may_owe());
-        self.converter.advance(&mut self.parts.coordinator(), is_drained);
+        let view = self.parts.cx.view();
+        let leftovers =
+            conversion::Leftovers::of(view, self.repair.leftovers(), self.hints.partitions());
+        self.converter.advance(&mut self.parts.coordinator(), is_drained, leftovers);
     }
 
     fn run_queued(&mut self, ticket: Ticket) {
@@ -403,6 +406,8 @@ impl Shard {
         let parts = &mut self.parts;
         self.hints.recover(&mut parts.hints());
         self.hints.adopt_view(&mut parts.hints());
+        // A relocation must not be confirmed before cleanup knows what this view leaves behind.
+        self.repair.note_leftovers(&self.parts.cx);
         self.advance_conversion();
         let parts = &mut self.parts;
         journals::adopt_view(&mut parts.leader());

@@ -170,6 +170,12 @@ impl HintStore {
             || self.hints.summaries().any(|summary| summary.owed > 0)
     }
 
+    /// The partitions in which this shard may have hints; `None` while it is looking for them.
+    pub(crate) fn partitions(&self) -> Option<impl Iterator<Item = PartitionId>> {
+        self.recovering.as_ref().filter(|left| left.is_empty())?;
+        Some(self.hints.partitions().copied())
+    }
+
     /// The hint queue of each target.
     fn queues(&self) -> Vec<HintQueue> {
         let queue = |summary: hints::Summary<NodeId>| HintQueue {
@@ -272,6 +278,12 @@ impl HintStore {
         if let Some(error) = env.store.log().failure() {
             let why = error.to_string();
             return reject_request(env.cx, missed.then, &why);
+        }
+        // A write may outlast the change that has excluded this node's data centre. Repair then
+        // brings it to the replica.
+        if !env.cx.may_store(missed.key.partition()) {
+            let why = "this node is outside the keyspace's data centres";
+            return reject_missed(env, &missed, RequestError::new(FailureKind::Rejected, why));
         }
         if let Some(why) = env.store.write_backpressure(env.cx, &missed.record) {
             return reject_missed(env, &missed, why);

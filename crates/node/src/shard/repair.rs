@@ -198,7 +198,12 @@ impl Repair {
         Self { next: Duration::MAX, ..Self::default() }
     }
 
-    /// Updates all tasks for a new view. Returns the partitions whose step is now obsolete.
+    /// Tells cleanup of a new view. It precedes [`Self::adopt`].
+    pub(crate) fn note_leftovers(&mut self, cx: &Context) {
+        self.cleanup.adopt(cx);
+    }
+
+    /// Updates the other tasks for a new view. Returns the partitions whose step is now obsolete.
     pub(crate) fn adopt(&mut self, env: &mut Env<'_>) -> Vec<PartitionId> {
         self.has_view = true;
         adopt_trees(env.cx, env.store);
@@ -208,7 +213,6 @@ impl Repair {
             self.verification.adopt(env);
         }
         self.scheduler.adopt(env);
-        self.cleanup.adopt(env.cx);
         let mut obsolete = self.streaming.adopt(env.cx);
         obsolete.retain(|partition| env.state.task_of(*partition) == Some(Task::Streaming));
         obsolete
@@ -231,6 +235,12 @@ impl Repair {
     /// Whether this node is fetching a partition's missing records from a peer.
     pub(crate) fn is_pulling(&self, env: &Env<'_>, partition: PartitionId, node: NodeId) -> bool {
         !env.store.space().is_low() && self.refresh.is_catching_up((partition, node))
+    }
+
+    /// The partitions that this shard no longer replicates, and has yet to erase; `None` while
+    /// that is unknown.
+    pub(crate) fn leftovers(&self) -> Option<impl Iterator<Item = PartitionId>> {
+        self.cleanup.leftovers()
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Duration> {

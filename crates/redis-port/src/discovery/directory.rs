@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_cluster::{Address, View, ViewMember};
+use kvorum_cluster::{Address, PoolId, View, ViewMember};
 use kvorum_gossip::State;
 use kvorum_record::NodeId;
 use kvorum_redis_leader::Database;
@@ -140,8 +140,10 @@ impl Directory {
                 }
                 (None, placement) => placement,
             };
-            let partition =
-                placement.partition_of(layout.partitions(), database.keyspace().as_bytes());
+            let pool = keyspace.map_or(PoolId::SHARED, |keyspace| view.catalog.pool(keyspace.id));
+            let hash_space = layout.hash_space();
+            let part = placement.partition_of(hash_space, database.keyspace().as_bytes());
+            let partition = pool.counterpart(part, hash_space);
             let bit = 1 << database.number();
             let node = next.choose(view, partition, RedisPort::Standalone, bit);
             let has_quorum = match placement {
@@ -173,7 +175,7 @@ impl Directory {
             if database.number() == 0 {
                 let owner = |partition| next.choose(view, partition, RedisPort::Cluster, 0);
                 next.owners = match placement {
-                    Placement::Tag => layout.partitions().iter().map(owner).collect(),
+                    Placement::Tag => layout.partitions_of(pool).map(owner).collect(),
                     _ => vec![owner(partition)],
                 };
             }
@@ -194,7 +196,9 @@ impl Directory {
 
     /// Whether a partition is in this node's share of a sharded database.
     pub(crate) fn owns(&self, partition: PartitionId) -> bool {
-        self.owners.get(usize::from(partition.0)) == Some(&self.me)
+        // There is one owner for each part of the hash space, whichever pool the database is in.
+        let part = usize::from(partition.0).checked_rem(self.owners.len());
+        part.is_some_and(|part| self.owners[part] == self.me)
     }
 
     pub(super) fn owner(&self, slot: u16) -> Option<NodeId> {

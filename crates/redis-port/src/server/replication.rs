@@ -1,10 +1,13 @@
 //! `WAIT`, `WAITAOF` and `ROLE`. Replication is synchronous and hidden from the client.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use kvorum_cluster::View;
+use kvorum_cluster::{PoolId, View};
 use kvorum_frontend::Durability;
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
+use kvorum_redis_leader::Database;
 
 use super::Server;
 use crate::discovery::Directory;
@@ -46,10 +49,19 @@ pub(super) fn role(directory: &Directory, port: RedisPort) -> Reply {
 }
 
 /// The number of copies that any acknowledged write has, apart from the one that stands for the
-/// primary. Replicas that are being moved do not count.
+/// primary. Replicas that are being moved do not count. A connection may have written to any
+/// database, so the one with the fewest replicas decides.
 fn further_copies(view: &View) -> usize {
-    let partitions = view.layout.iter().flat_map(|layout| layout.table().rows());
-    let settled = partitions.map(|(partition, _)| {
+    let catalog = &view.catalog;
+    let databases = Database::all().filter_map(|database| catalog.by_name(database.keyspace()));
+    let databases: Vec<_> = databases.map(|keyspace| keyspace.id).collect();
+    let Some(layout) = &view.layout else { return 0 };
+    let mut pools: BTreeSet<_> = databases.iter().map(|id| catalog.pool(*id)).collect();
+    if pools.is_empty() || databases.iter().any(|id| catalog.ranges_outside_pool(*id) > 0) {
+        pools.insert(PoolId::SHARED);
+    }
+    let partitions = pools.into_iter().flat_map(|pool| layout.partitions_of(pool));
+    let settled = partitions.map(|partition| {
         view.replicas(partition).filter(|replica| !replica.joins && !replica.leaves).count()
     });
     // A majority of n is n / 2 + 1.

@@ -14,6 +14,7 @@ mod monitor;
 mod paged;
 mod queues;
 mod ranges;
+mod replication;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -207,7 +208,17 @@ impl Admin {
         {
             return PartitionId(ranges.owner(key) as u16);
         }
-        placement.partition_of(layout.partitions(), key)
+        let part = placement.partition_of(layout.hash_space(), key);
+        let catalog = &self.view().catalog;
+        match catalog.by_name(keyspace).filter(|found| self.may_see(&found.name)) {
+            Some(found) => catalog.in_pool(found.id, part),
+            None => part,
+        }
+    }
+
+    /// Whether the client may know that a keyspace exists.
+    pub(crate) fn may_see(&self, keyspace: &str) -> bool {
+        self.principal.may_see(keyspace)
     }
 
     /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_cluster::{UNSPLIT_LABEL, View};
-use kvorum_split::{Move, Planner, Step, Survey, WAITING_MOVES_LABEL, Waits};
+use kvorum_split::{Departure, Move, Planner, Step, Survey, WAITING_MOVES_LABEL, Waits};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -69,9 +69,12 @@ impl Spreader {
             let Some(journals) = Journals::of(&view, keyspace.id) else { continue };
             let survey = journals.survey(false, TIMEOUT).await;
             self.waits.on_survey(&survey);
-            if journals.publish(&self.node, &survey.ranges).await.is_ok()
-                && let Some(split_bytes) = view.catalog.split_bytes(keyspace.id)
+            if journals.publish(&self.node, &survey.ranges).await.is_err()
+                || self.leave_shared_pool(&journals, &view, &survey).await
             {
+                continue;
+            }
+            if let Some(split_bytes) = view.catalog.split_bytes(keyspace.id) {
                 for planned in self.plan(&journals, &view, survey, split_bytes).await {
                     // An operator may have pinned a boundary, or stopped all moves, meanwhile.
                     let current = Arc::clone(&self.node.view().catalog);
@@ -83,6 +86,31 @@ impl Spreader {
                 }
             }
         }
+    }
+
+    /// Moves a keyspace's ranges into its own pool, and records when the old journals are empty.
+    /// Returns whether ranges are on their way, which other moves would only delay.
+    async fn leave_shared_pool(
+        &mut self,
+        journals: &Journals,
+        view: &View,
+        survey: &Survey,
+    ) -> bool {
+        let relocation = view.catalog.relocation(journals.keyspace);
+        match Departure::of(&view.catalog, survey) {
+            Departure::Moving(moves) => {
+                for planned in moves {
+                    self.start(journals, planned).await;
+                }
+                return true;
+            }
+            Departure::Done if relocation.is_some_and(|pending| pending.awaits_ranges) => {
+                // If this fails, the next survey comes to the same result.
+                let _ = journals.record_departure(&self.node).await;
+            }
+            Departure::Done | Departure::Deleting => {}
+        }
+        false
     }
 
     async fn plan(

@@ -82,7 +82,7 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
                 page.partition = first;
             } else if let Some(layout) = view.layout.as_ref().filter(|_| !request.of_pages)
                 && let Some(only) =
-                    placement.partition_of_range(layout.partitions(), &page.prefix, &[], None)
+                    placement.partition_of_range(layout.hash_space(), &page.prefix, &[], None)
             {
                 page.partition = only;
             }

@@ -151,8 +151,9 @@ fn owners_of(request: &WatchRequest, view: &View) -> Result<Vec<Feed>, WatchErro
         .require_journals(keyspace)
         .map_err(|why| WatchError::new(FailureKind::Precondition, why))?;
     let placement = catalog.placement(keyspace);
-    let all = layout.partitions();
-    if request.from.iter().flat_map(|from| from.positions.keys()).any(|id| !all.contains(*id)) {
+    let all = layout.hash_space();
+    let mut positions = request.from.iter().flat_map(|from| from.positions.keys());
+    if positions.any(|partition| !layout.has_partition(*partition)) {
         let why = "the cursor is not from this cluster; watch without it";
         return Err(WatchError::new(FailureKind::Invalid, why));
     }
@@ -165,8 +166,8 @@ fn owners_of(request: &WatchRequest, view: &View) -> Result<Vec<Feed>, WatchErro
             let journals = ranges.journals_of(&range_of(&request.keys));
             journals.into_iter().map(|journal| PartitionId(journal as u16)).collect()
         }
-        (None, Some(only)) => vec![only],
-        (None, None) => all.iter().collect(),
+        (None, Some(only)) => vec![catalog.in_pool(keyspace, only)],
+        (None, None) => layout.partitions_of(catalog.pool(keyspace)).collect(),
     };
     Ok(partitions.into_iter().map(|partition| Feed { keyspace, storage_id, partition }).collect())
 }

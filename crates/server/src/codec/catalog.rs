@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use kvorum_cluster::{
     AbsenceRules, Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace,
-    Settings,
+    PoolId, Relocation, Settings,
 };
 use kvorum_record::{KeyspaceId, NodeId, Secret};
-use kvorum_ring::{PartitionId, Placement};
+use kvorum_ring::{PartitionId, Partitions, Placement};
 use kvorum_wire::v1;
 
 use self::ranges::{pins_from_wire, pins_to_wire, ranges_from_wire, ranges_to_wire};
@@ -79,6 +79,7 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
         id: id.0,
         mode: mode.to_string(),
         is_protected: keyspace.is_protected,
+        pool: catalog.pool(*id).0.into(),
         version_floor: catalog.version_floor(*id),
         // Empty for `key`, so that all versions encode the same state.
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
@@ -124,6 +125,11 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
             .collect(),
         notifications: catalog.own_notifications(keyspace.id).unwrap_or(0),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
+        relocation: catalog.relocation(keyspace.id).map(|relocation| v1::Relocation {
+            since: relocation.since,
+            former_storage_id: relocation.former_storage_id.map(|id| id.0),
+            awaits_ranges: relocation.awaits_ranges,
+        }),
         ..cache_to_wire(catalog.own_cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
     };
     let default_caches = catalog.default_caches().iter().map(|(name, settings)| {
@@ -145,6 +151,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         hints_intact_since: catalog.absence().intact_since,
         excused_node: catalog.absence().excused.map(|node| node.0),
         horizon_ms: catalog.absence().horizon_ms,
+        pool_partitions: catalog.pool_partitions().map_or(0, Partitions::count),
         charter: None,
         secret: catalog.secret().map_or_default(|secret| secret.0.to_vec().into()),
         next_id: catalog.next_id(),
@@ -161,6 +168,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
             storage_id: conversion.storage_id.0,
             phase: conversion.phase.name().to_owned(),
             since: conversion.since,
+            pool: conversion.pool.0.into(),
         }),
     }
 }
@@ -187,13 +195,25 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
     let mut decoded = decoded.with_storage_ids(catalog.storage_counter, storage_ids)?;
     let mut placements = Vec::new();
+    let mut pools = Vec::new();
     for (id, keyspace) in all() {
         let single = u16::try_from(keyspace.partition)
             .map_err(|_| CatalogError::Unfit { what: "a placement names no partition" })?;
         let placement = placement_from_wire(&keyspace.placement, PartitionId(single))?;
         decoded = decoded.with_handover(id, 0, keyspace.expired_ms);
         placements.push((id, placement, keyspace.context_id.map(KeyspaceId)));
+        let relocation = keyspace.relocation.map(|relocation| Relocation {
+            since: relocation.since,
+            former_storage_id: relocation.former_storage_id.map(KeyspaceId),
+            awaits_ranges: relocation.awaits_ranges,
+        });
+        pools.push((id, pool_from_wire(keyspace.pool)?, relocation));
     }
+    let hash_space = match catalog.pool_partitions {
+        0 => None,
+        count => Some(Partitions::new(count).map_err(|_| BAD_POOL)?),
+    };
+    decoded = decoded.with_pools(hash_space, pools)?;
     let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;
     decoded = decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?;
     for (id, keyspace) in all() {
@@ -243,13 +263,20 @@ fn claims_from_wire(partitions: &[u32]) -> Result<Option<BTreeSet<PartitionId>>,
 
 fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, CatalogError> {
     let unknown = || CatalogError::Unfit { what: "a conversion has an unknown placement or phase" };
-    Ok(Conversion::new(
-        KeyspaceId(conversion.keyspace),
-        Placement::from_number(conversion.placement).ok_or_else(unknown)?,
-        KeyspaceId(conversion.storage_id),
-        ConversionPhase::from_name(&conversion.phase).ok_or_else(unknown)?,
-        conversion.since,
-    ))
+    Ok(Conversion {
+        keyspace: KeyspaceId(conversion.keyspace),
+        placement: Placement::from_number(conversion.placement).ok_or_else(unknown)?,
+        pool: pool_from_wire(conversion.pool)?,
+        storage_id: KeyspaceId(conversion.storage_id),
+        phase: ConversionPhase::from_name(&conversion.phase).ok_or_else(unknown)?,
+        since: conversion.since,
+    })
+}
+
+const BAD_POOL: CatalogError = CatalogError::Unfit { what: "the pools are inconsistent" };
+
+fn pool_from_wire(number: u32) -> Result<PoolId, CatalogError> {
+    u8::try_from(number).map(PoolId).map_err(|_| BAD_POOL)
 }
 
 #[cfg(test)]
@@ -331,6 +358,7 @@ mod tests {
             versions: vec![0, 9, 0],
         };
         let change = KeyspaceChange::Create {
+            replication: None,
             name: "split".into(),
             mode: Mode::Strong,
             placement: Placement::Range(PartitionId(7)),

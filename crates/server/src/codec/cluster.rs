@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use kvorum_cluster::{
     Candidate, ChangeId, Cluster, ClusterVersion, Exclusion, ExclusionReason, Layout, LayoutMember,
-    Plan, Row, TransferRate, Voter,
+    Plan, PoolOwner, Pools, Row, TransferRate, Voter,
 };
 use kvorum_control::{SavedState, Seat, VoteAnswer, VoteRequest};
 use kvorum_paxos::{Acceptor, Answer, Ballot, Request};
 use kvorum_quorum::ReplicaSet;
 use kvorum_record::{ActorId, ClusterId, DirectoryId, NodeId, RowVersion};
-use kvorum_ring::{PartitionId, Partitions, Replication};
+use kvorum_ring::{PartitionId, Partitions};
 use kvorum_wire::v1;
 
 use crate::codec::catalog::{BadCatalog, catalog_from_wire, catalog_to_wire};
@@ -112,7 +112,8 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
     v1::Layout {
         epoch: layout.epoch(),
         replication: layout.replication().to_string(),
-        partitions: layout.partitions().count(),
+        pools: pools_to_wire(layout.pools()),
+        partitions: layout.hash_space().count(),
         pair_bytes: layout.pair_bytes(),
         members: layout
             .members()
@@ -151,6 +152,23 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
     }
 }
 
+/// A free pool has neither a keyspace nor a replication.
+pub(crate) fn pools_to_wire(pools: &Pools) -> Vec<v1::Pool> {
+    let to_wire = |(number, owner): (u32, &Option<PoolOwner>)| v1::Pool {
+        number,
+        keyspace: owner.as_ref().map_or_default(|owner| owner.keyspace.to_string()),
+        replication: owner.as_ref().map_or_default(|owner| owner.replication.to_string()),
+    };
+    (1..).zip(&pools.owners).map(to_wire).collect()
+}
+
+fn owner_from_wire(pool: v1::Pool) -> Result<Option<PoolOwner>, BadCluster> {
+    if pool.keyspace.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(PoolOwner { keyspace: pool.keyspace.into(), replication: pool.replication.parse()? }))
+}
+
 fn exclusion_to_wire(exclusion: &Exclusion) -> v1::Exclusion {
     v1::Exclusion {
         node: exclusion.node.0,
@@ -183,7 +201,8 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
             .collect::<Result<Vec<_>, _>>()
     };
     let partitions = Partitions::new(layout.partitions)?;
-    let replication: Replication = layout.replication.parse()?;
+    let owners = layout.pools.into_iter().map(owner_from_wire).collect::<Result<_, _>>()?;
+    let pools = Pools { shared: layout.replication.parse()?, owners };
     let row = |row: &v1::LayoutRow| Row {
         since: RowVersion(row.since),
         silent: slots(row.silent),
@@ -206,8 +225,7 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let rows = replicas.into_iter().map(indexes).collect::<Result<_, _>>()?;
     let fallbacks = fallbacks.into_iter().map(indexes).collect::<Result<_, _>>()?;
     let members = layout.members.into_iter().map(member_from_wire).collect();
-    let decoded =
-        Layout::from_parts(layout.epoch, replication, members, partitions, rows, fallbacks)?;
+    let decoded = Layout::from_parts(layout.epoch, pools, members, partitions, rows, fallbacks)?;
     let decoded = decoded.with_rows(states).with_plan(wanted, removed)?;
     let exclusions = layout.exclusions.into_iter().map(exclusion_from_wire).collect();
     let rate = layout.transfer_rate.map(|it| TransferRate::new(it.bytes_per_second, it.version));
@@ -377,7 +395,7 @@ fn cluster_from_format_1(saved: v1::SavedState) -> Result<Option<Cluster>, BadCl
         voters: founder.map(|node| Voter { node, directory: DirectoryId(0) }).into_iter().collect(),
         plan: Plan {
             nodes: u32::try_from(layout.members().len()).unwrap_or(u32::MAX),
-            partitions: layout.partitions(),
+            partitions: layout.hash_space(),
             replication: layout.replication().clone(),
             pair_bytes: layout.pair_bytes(),
         },

@@ -44,7 +44,10 @@ fn select(access: &str, summaries: &[Scaled<'_>], view: &View) -> Vec<HotKey> {
         }
         let partition = match view.catalog.placement(entry.key.keyspace) {
             // Unlike the label, the token covers all of a long key.
-            Placement::Key => layout.partitions().of(Token(entry.key.token)),
+            Placement::Key => {
+                let part = layout.hash_space().of(Token(entry.key.token));
+                view.catalog.in_pool(entry.key.keyspace, part)
+            }
             _ => view.partition_in(entry.key.keyspace, &entry.label.start)?,
         };
         let name = |index: u16| layout.members()[usize::from(index)].name.to_string();

@@ -88,7 +88,7 @@ fn requests(view: &View, layout: &Layout, lost: &LostQuorums<'_>, problems: &[Pr
         let mut detail = format!(
             "{} of {} partitions have no quorum for {}.",
             lost.partitions(),
-            layout.partitions().count(),
+            layout.partition_count(),
             failing_requests(lost)
         );
         if !is_blocked && lost.reads.is_empty() {
@@ -126,7 +126,8 @@ fn copies(view: &View, layout: &Layout, absent: &BTreeSet<NodeId>) -> Finding {
     let mut expected = 0;
     let mut short_partitions = 0;
     let mut missing = BTreeSet::new();
-    for partition in layout.partitions().iter() {
+    // A free pool has no data to lose.
+    for partition in layout.pools().in_use().flat_map(|pool| layout.partitions_of(pool)) {
         let mut current = 0;
         let mut placed = 0;
         for replica in view.replicas(partition).filter(|replica| !replica.joins) {
@@ -146,7 +147,7 @@ fn copies(view: &View, layout: &Layout, absent: &BTreeSet<NodeId>) -> Finding {
             expected = placed;
         }
     }
-    let partitions = layout.partitions().count();
+    let partitions = layout.pools().in_use().count() * layout.hash_space().count() as usize;
     let detail = if short_partitions == 0 {
         format!("All {partitions} partitions have every replica up and current.")
     } else {

@@ -98,9 +98,6 @@ impl Upkeep {
             let now = self.clock.now();
             let is_held = |key: &StoredKey| {
                 view.catalog.by_storage_id(key.keyspace()).is_some()
-                    && view.layout.as_ref().is_some_and(|layout| {
-                        u32::from(key.partition().0) < layout.partitions().count()
-                    })
                     && view.replicas(key.partition()).any(|replica| replica.id == view.me)
             };
             let mut has_unchecked = false;

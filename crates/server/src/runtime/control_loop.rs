@@ -34,7 +34,7 @@ use crate::storage::split_brain;
 use kvorum_engine::Engine;
 
 use log::log;
-pub(crate) use messages::{ControlEvent, RepairChange, RepairStatus, Snapshot};
+pub(crate) use messages::{ControlEvent, RelocationState, RepairChange, RepairStatus, Snapshot};
 pub(crate) use upgrade::HoldSaver;
 
 const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
@@ -198,6 +198,9 @@ impl ControlLoop {
             ControlEvent::Check(change, reply) => drop(reply.send(control.check_change(&change))),
             ControlEvent::Conversion(reply) => {
                 drop(reply.send((control.cluster_state(), control.conversion_status())));
+            }
+            ControlEvent::Relocation(name, reply) => {
+                drop(reply.send(relocation_state(control, &name)));
             }
             ControlEvent::Workloads { layout, reply } => {
                 drop(reply.send(control.workloads(&layout)));
@@ -483,4 +486,14 @@ impl ControlLoop {
         let last = control.events().last();
         self.last_event.send_if_modified(|logged| std::mem::replace(logged, last) != last);
     }
+}
+
+fn relocation_state(control: &Control, name: &str) -> Option<RelocationState> {
+    let cluster = control.cluster_state()?;
+    let keyspace = cluster.catalog.by_name(name)?.id;
+    Some(RelocationState {
+        cluster,
+        status: control.relocation_status(keyspace),
+        lasting_copies: control.lasting_copies(keyspace),
+    })
 }

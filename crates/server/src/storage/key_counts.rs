@@ -23,7 +23,7 @@ pub(crate) fn estimate(
     let has_journals = view.catalog.has_journals(storage_id);
     let prefix = if has_journals { Row::register(b"") } else { Default::default() };
     let is_used = |partition: &PartitionId| view.catalog.uses_partition(storage_id, *partition);
-    let used = layout.partitions().iter().filter(is_used).count();
+    let used = layout.all_partitions().filter(is_used).count();
     let held = layout.whole(view.me).filter(is_used);
     let held: Vec<_> = held
         .map(|partition| KeyRange::of_partition(storage_id, partition, &prefix, None))

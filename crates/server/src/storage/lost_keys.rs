@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use kvorum_cluster::{Catalog, SAFE_DEFAULTS_PROTOCOL};
+use kvorum_cluster::{Catalog, Layout, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_control::Corruption;
 use kvorum_record::{HINTS_KEYSPACE, KeyspaceId, StoredKey};
-use kvorum_ring::{PartitionId, Partitions, Placement};
+use kvorum_ring::PartitionId;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::data_dir::{DataDir, DataDirError};
@@ -31,7 +31,7 @@ impl LostKeys {
     }
 
     /// Adds the partitions that may have had keys in a range.
-    fn add(&mut self, range: &RangeInclusive<Vec<u8>>, catalog: &Catalog, partitions: Partitions) {
+    fn add(&mut self, range: &RangeInclusive<Vec<u8>>, catalog: &Catalog, layout: &Layout) {
         let has_keys = |storage_id: KeyspaceId, partition: PartitionId, prefix: &[u8]| {
             overlaps(range, StoredKey::new(storage_id, partition, prefix).as_bytes())
         };
@@ -39,10 +39,10 @@ impl LostKeys {
             if !overlaps(range, &storage_id.0.to_be_bytes()) {
                 continue;
             }
-            let placement = catalog.placement_of_storage(storage_id);
-            for partition in partitions.iter() {
-                let is_unused = matches!(placement, Placement::Single(only) if only != partition);
-                if !is_unused && has_keys(storage_id, partition, &[]) {
+            for partition in layout.all_partitions() {
+                if catalog.uses_partition(storage_id, partition)
+                    && has_keys(storage_id, partition, &[])
+                {
                     self.unrecorded.insert(partition.0);
                     self.incomplete.insert(partition.0);
                     self.storage_ids.insert(storage_id.0);
@@ -50,7 +50,7 @@ impl LostKeys {
             }
         }
         // Without its floors, promises or stamps, a replica must take them from the others again.
-        for partition in partitions.iter() {
+        for partition in layout.all_partitions() {
             let [high, low] = partition.0.to_be_bytes();
             if has_keys(HINTS_KEYSPACE, partition, &[])
                 || has_keys(HINTS_KEYSPACE, PartitionId(0), &[STAMP_PREFIX, high, low])
@@ -96,7 +96,7 @@ pub(crate) fn record(
             return;
         }
         for range in ranges {
-            identity.lost_keys.add(range, &cluster.catalog, layout.partitions());
+            identity.lost_keys.add(range, &cluster.catalog, layout);
         }
     })
 }
@@ -124,7 +124,7 @@ mod tests {
 
     fn lost_in(cluster: &Cluster, range: &RangeInclusive<Vec<u8>>) -> LostKeys {
         let mut lost = LostKeys::default();
-        lost.add(range, &cluster.catalog, cluster.layout.as_ref().unwrap().partitions());
+        lost.add(range, &cluster.catalog, cluster.layout.as_ref().unwrap());
         lost
     }
 

@@ -102,7 +102,7 @@ fn current_plan(cluster: &Cluster) -> Plan {
     let Some(layout) = &cluster.layout else { return cluster.plan.clone() };
     Plan {
         nodes: cluster.plan.nodes,
-        partitions: layout.partitions(),
+        partitions: layout.hash_space(),
         replication: layout.replication().clone(),
         pair_bytes: layout.pair_bytes(),
     }

@@ -53,7 +53,7 @@ fn uneven_leaders_of_a_stored_layout_are_evened_out() {
     // Older releases leave the first member as the first replica of every partition.
     let current = layout(&mut bench, 1);
     let members = current.members();
-    let alone = Layout::found(current.partitions(), current.replication(), members[..1].to_vec());
+    let alone = Layout::found(current.hash_space(), current.replication(), members[..1].to_vec());
     let join = LayoutChange::Add(members[1..].to_vec());
     let mut before = alone.unwrap().changed(&join, RowVersion(2)).unwrap();
     for (version, node) in [(3, NodeId(2)), (4, NodeId(3))] {
@@ -70,7 +70,7 @@ fn uneven_leaders_of_a_stored_layout_are_evened_out() {
     let after = layout(&mut bench, 1);
     assert_eq!(most_leads(&after), 3);
     assert!(!after.is_moving() && after.epoch() == before.epoch() + 1);
-    for partition in after.partitions().iter() {
+    for partition in after.all_partitions() {
         let is_renewed = after.row(partition).since > before.row(partition).since;
         assert_eq!(is_renewed, after.holders(partition) != before.holders(partition));
     }

@@ -11,9 +11,9 @@
 use core::cmp::Ordering;
 use std::borrow::Cow;
 
-use kvorum_cluster::{Consistency, ConversionPhase, DEFAULT_PAIR_BYTES, Settings};
+use kvorum_cluster::{Consistency, ConversionPhase, DEFAULT_PAIR_BYTES, PoolId, Settings};
 use kvorum_record::{KeyspaceId, StoredKey};
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::Context;
 use crate::{Body, FailureKind, PlacementMutant, RequestError};
@@ -60,6 +60,11 @@ impl Context {
         self.view.catalog.storage_id(keyspace).ok_or_else(|| self.no_keyspace(keyspace))
     }
 
+    /// Whether this node is in a data centre that may store a partition's records or hints.
+    pub(crate) fn may_store(&self, partition: PartitionId) -> bool {
+        self.view.may_store(partition) || self.omits_placement(PlacementMutant::AnyCentreStores)
+    }
+
     /// Checks that a storage id is live in this node's catalog.
     pub(crate) fn admit_keyspace(&self, id: KeyspaceId) -> Result<(), RequestError> {
         self.view.catalog.by_storage_id(id).map(drop).ok_or_else(|| self.no_keyspace(id))
@@ -75,10 +80,17 @@ impl Context {
             return Ok(());
         }
         let name = self.view.keyspace(running.keyspace).map_or("NAME", |keyspace| &keyspace.name);
+        let catalog = &self.view.catalog;
+        let goal = if running.pool != catalog.pool(running.keyspace)
+            || catalog.relocation(running.keyspace).is_some()
+        {
+            "copied to its new replicas".to_owned()
+        } else {
+            format!("converted to placement `{}`", running.placement)
+        };
         let message = format!(
-            "keyspace `{name}` rejects writes while it is converted to placement `{}`. Try again \
-             later; `kvctl status` shows the progress",
-            running.placement
+            "keyspace `{name}` rejects writes while it is {goal}. Try again later; `kvctl status` \
+             shows the progress"
         );
         Err(RequestError::new(FailureKind::Rejected, message))
     }
@@ -135,7 +147,10 @@ impl Context {
             return Cow::Borrowed(key);
         };
         let id = catalog.context_id(keyspace.id);
-        if id.is_none() && catalog.placement(keyspace.id) == Placement::Key {
+        if id.is_none()
+            && catalog.placement(keyspace.id) == Placement::Key
+            && catalog.pool(keyspace.id) == PoolId::SHARED
+        {
             return Cow::Borrowed(key);
         }
         let name = key.key();

@@ -132,6 +132,9 @@ impl Copier {
         let mut partitions: Vec<_> = cx.held().filter(is_first).collect();
         if let Placement::Range(first) = cx.view().catalog.placement(conversion.keyspace) {
             partitions.retain(|partition| *partition == first);
+        } else {
+            let catalog = &cx.view().catalog;
+            partitions.retain(|partition| catalog.is_in_pool(conversion.keyspace, *partition));
         }
         Self {
             op: Op::UNNAMED,
@@ -265,7 +268,8 @@ impl Copier {
                 self.unsaved_bytes = SAVE_BYTES;
             }
             let name = old.key();
-            let partition = conversion.placement.partition_of(layout.partitions(), &name);
+            let part = conversion.placement.partition_of(layout.hash_space(), &name);
+            let partition = conversion.pool.counterpart(part, layout.hash_space());
             let key = StoredKey::new(conversion.storage_id, partition, &name);
             if let Some(mut row) = row {
                 row.version = record.version();

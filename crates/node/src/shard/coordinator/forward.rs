@@ -178,7 +178,10 @@ impl Forward {
         if self.is_misrouted(env.cx) {
             return self.start_again(env);
         }
-        if !self.is_sloppy(env.cx) || !env.cx.owns(self.preference.partition()) {
+        // The coordinator of a sloppy write is its first fallback. So outside the keyspace's data
+        // centres, the request fails instead.
+        let partition = self.preference.partition();
+        if !self.is_sloppy(env.cx) || !env.cx.owns(partition) || !env.cx.may_store(partition) {
             return self.fail(env.cx, FailureKind::Rejected, why);
         }
         // A view that is being adopted may mark further nodes as down.

@@ -383,7 +383,8 @@ impl Preference {
     fn local_factor(&self) -> u8 {
         let Some(layout) = &self.view.layout else { return 0 };
         let me = layout.index_of(self.view.me).map(|me| &layout.members()[usize::from(me)]);
-        me.map_or(0, |me| layout.replication().factor(&me.dc))
+        let replication = layout.pools().replication(layout.pool_of(self.partition));
+        me.map_or(0, |me| replication.factor(&me.dc))
     }
 
     /// Resolves a level over the replicas selected by `is_counted`.

@@ -3,10 +3,10 @@
 
 use core::time::Duration;
 
-use kvorum_cluster::StoreError;
+use kvorum_cluster::{Layout, StoreError};
 use kvorum_quorum::{self as quorum, Outcome};
 use kvorum_record::{KeyRange, KeyspaceId, NodeId};
-use kvorum_ring::{PartitionId, Partitions, Placement};
+use kvorum_ring::{PartitionId, Placement};
 
 use super::pages::{self, PageLimits};
 use super::preference::{Preference, RequestedLevel};
@@ -45,7 +45,7 @@ pub(crate) struct Scan {
 /// Checks that a scan or a range read suits its keyspace's placement.
 pub(crate) fn admit(
     cx: &Context,
-    partitions: Partitions,
+    layout: &Layout,
     request: &ClientRequest,
 ) -> Result<(), RequestError> {
     let placement = cx.view().catalog.placement(request.keyspace);
@@ -66,9 +66,13 @@ pub(crate) fn admit(
     } else {
         "; placement `range` needs a strong keyspace"
     };
+    let exists = |assumed: Placement, partition| match assumed.first_partition() {
+        Some(_) => layout.has_partition(partition),
+        None => layout.hash_space().contains(partition),
+    };
     let message = match cursor {
-        Some((_, partition)) if !partitions.contains(partition) => {
-            let count = partitions.count();
+        Some((assumed, partition)) if !exists(assumed, partition) => {
+            let count = layout.hash_space().count();
             let message = format!("there is no partition {partition}: the cluster has {count}");
             return Err(RequestError::new(FailureKind::Invalid, message));
         }
@@ -139,7 +143,7 @@ impl Scan {
                     bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
                     rows: scan.limit_rows.unwrap_or(u32::MAX),
                     keys_only: scan.keys_only,
-                    hashed: layout.map(|layout| (layout.partitions(), scan.partition)),
+                    hashed: layout.map(|layout| (layout.hash_space(), scan.partition)),
                 };
                 (scan.level, limits, false)
             }

@@ -32,7 +32,7 @@ use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
 use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
 use crate::shard::{hints, repair, replica};
 use crate::strong::StrongMutant;
-use crate::{Body, FailureKind, Op, RequestError, Shard};
+use crate::{Body, FailureKind, Op, PlacementMutant, RequestError, Shard};
 
 /// Limits on parked requests: their number, total size and waiting time.
 const MAX_PARKED: usize = 1024;
@@ -310,9 +310,13 @@ impl Shard {
             Body::Forward { .. } => None,
             message => message.partition(cx.view()),
         };
-        let layout = cx.view().layout.as_ref();
-        let exists = |id: &PartitionId| layout.is_none_or(|all| all.partitions().contains(*id));
-        let partition = partition.filter(|id| exists(id) && !cx.omits(StrongMutant::AnyRow));
+        // A partition that this node does not know is in a pool that it has yet to hear of. Its
+        // version here is 0, so the message is parked like any other from a newer replica set.
+        let is_checked = |id: &PartitionId| {
+            !cx.omits_placement(PlacementMutant::UnknownPartitionUnchecked)
+                || cx.view().layout.as_ref().is_none_or(|layout| layout.has_partition(*id))
+        };
+        let partition = partition.filter(|id| is_checked(id) && !cx.omits(StrongMutant::AnyRow));
         let mine = partition.map_or(row, |partition| cx.view().row_version(partition));
         let mut known = row;
         if let (Body::Write { fallback_for: Some(_), .. }, Some(partition)) = (&message, partition)

@@ -128,7 +128,7 @@ impl Shard {
                 stores.then(|| request.operation.entry_bytes()),
             )?;
         } else {
-            scan::admit(cx, layout.partitions(), request)?;
+            scan::admit(cx, layout, request)?;
         }
         // A forwarded read of a strong key is a command too. `Route` tells them apart.
         let is_strong = cx.view().catalog.is_strong(request.keyspace);

@@ -41,8 +41,7 @@ impl HintStore {
     /// Starts recovery, once a layout defines the partitions.
     pub(crate) fn recover(&mut self, env: &mut Env<'_>) {
         if let (None, Some(layout)) = (&self.recovering, &env.cx.view().layout) {
-            let partitions = layout.partitions();
-            let mine = partitions.iter().filter(|partition| env.cx.owns(*partition));
+            let mine = layout.all_partitions().filter(|partition| env.cx.owns(*partition));
             let mine: Vec<PartitionId> = mine.rev().collect();
             (self.untried, self.recovering) = (mine.len(), Some(mine));
             self.recover_next(env, None);

@@ -58,7 +58,7 @@ pub enum RepairMutant {
     EachReplicaCrosses,
 }
 
-/// A rule of conversions or range reads to switch off.
+/// A rule of conversions, range reads or pools to switch off.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlacementMutant {
@@ -84,4 +84,10 @@ pub enum PlacementMutant {
     ProposalsNotSettled,
     /// A strong keyspace's versions and time do not continue from those before the switch.
     NoHandover,
+    /// A node outside a keyspace's data centres coordinates its sloppy writes, and stores hints.
+    AnyCentreStores,
+    /// A relocation ends before the old copies and hints are deleted.
+    OldCopiesIgnored,
+    /// The replica set version of a message is not checked if its partition is unknown.
+    UnknownPartitionUnchecked,
 }

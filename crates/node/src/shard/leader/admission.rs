@@ -17,7 +17,7 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
         let exists = request
             .partition(cx.view())
             .zip(cx.view().layout.as_ref())
-            .is_some_and(|(id, layout)| layout.partitions().contains(id));
+            .is_some_and(|(id, layout)| layout.has_partition(id));
         if !exists {
             let why = "the cursor is not from this cluster";
             return Err(RequestError::new(FailureKind::Invalid, why));

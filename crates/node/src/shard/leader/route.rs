@@ -457,9 +457,11 @@ impl InFlight<Leader> for Route {
             return self.fail(env.cx, RequestError::new(FailureKind::Rejected, why));
         }
         // A truncation asks only the claimed partitions for their versions, so no range may move
-        // to another. The claim precedes the request, but may not have reached this node.
+        // to another. The claim precedes the request, but may not have reached this node. Nor may a
+        // range return to the shared pool, whose replicas are in other data centres.
         if self.request.command.starts_move()
-            && !env.cx.view().catalog.may_have_used(storage_id, partition)
+            && !(env.cx.view().catalog.may_have_used(storage_id, partition)
+                && env.cx.view().catalog.is_in_pool(storage_id, partition))
         {
             if env.cx.now().elapsed < deadline {
                 return self.wake(env.cx, POLL_INTERVAL);

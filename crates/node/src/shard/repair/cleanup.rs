@@ -64,7 +64,7 @@ impl Cleanup {
         // A removed node keeps its data while the others rebuild its replicas from each other.
         let layout = cx.view().layout.as_ref();
         let Some(layout) = layout.filter(|layout| !layout.is_removed(me)) else { return };
-        let mine = || layout.partitions().iter().filter(|partition| cx.owns(*partition));
+        let mine = || layout.all_partitions().filter(|partition| cx.owns(*partition));
         let held: BTreeSet<PartitionId> = mine().filter(|id| cx.holds(*id)).collect();
         let before = self.held.as_ref();
         let was_held = |it: &PartitionId| before.is_none_or(|before| before.contains(it));
@@ -85,6 +85,12 @@ impl Cleanup {
             round.partitions.retain(|id| !stays(id) && others_have(cx, *id));
         }
         self.held = Some(held);
+    }
+
+    /// The partitions that may have leftover data; `None` before the first layout.
+    pub(super) fn leftovers(&self) -> Option<impl Iterator<Item = PartitionId>> {
+        self.held.as_ref()?;
+        Some(self.partitions.keys().copied())
     }
 
     /// Starts the next step.

@@ -332,7 +332,7 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
     let change = LayoutChange::Remove { node: NodeId(3), is_forced: true };
     let after = Arc::new(before.changed(&change, MOVING).unwrap());
     let waits = |partition| after.row(partition).joining.is_empty();
-    let partition = before.partitions().iter().find(|it| waits(*it)).expect("some wait");
+    let partition = before.all_partitions().find(|it| waits(*it)).expect("some wait");
     let mut bench = Bench::new(Setup { layout: Some(before), down: vec![3], ..Setup::default() });
     bench.handle(ShardInput::Started);
     let (op, record) = (their_op(1), record(0, "v"));

@@ -122,7 +122,10 @@ impl Admin {
         let change = KeyspaceChange::RaiseVersionFloor { name, version };
         let changed = self.change_catalog(change, timeout).await?;
         let mut snapshot = self.node.snapshot.clone();
-        let complete = snapshot.wait_for(|it| it.view.quorums_have_catalog(changed.version));
+        let complete = snapshot.wait_for(|it| match &changed.keyspace {
+            Some(keyspace) => it.view.keyspace_has_catalog(keyspace.id, changed.version),
+            None => it.view.quorums_have_catalog(changed.version),
+        });
         if matches!(timeout_at(deadline, complete).await, Ok(Ok(_))) {
             let floor = changed.keyspace.map(|it| self.view().catalog.version_floor(it.id));
             return Ok(floor.unwrap_or(0).max(version));

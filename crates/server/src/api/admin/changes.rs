@@ -1,15 +1,13 @@
 //! Changes to the agreed state: submits them to the voters and waits until they are visible.
 //! `kvorum-node` defines their semantics.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_cluster::{Keyspace, KeyspaceChange, Layout, View};
+use kvorum_cluster::{Keyspace, KeyspaceChange, View};
 use kvorum_control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_frontend::Right;
 use kvorum_gossip::State;
-use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -58,21 +56,6 @@ impl Admin {
         let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
         let proposal = Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
         self.administer_all(&actions, async |node| node.propose(proposal, timeout).await).await
-    }
-
-    /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
-    pub(crate) fn check_replication(&self, requested: &Replication) -> Result<(), AdminError> {
-        match self.view().layout.as_deref() {
-            Some(layout) if !has_replication(layout, requested) => {
-                Err(AdminError::invalid(format!(
-                    "the cluster keeps {} replicas, and keyspaces cannot have their own \
-                     replication factor; omit --replication, or change it for the whole cluster \
-                     with `kvctl layout replicate`",
-                    layout.replication()
-                )))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Restores the metadata quorum after a majority of the voters is lost.
@@ -182,41 +165,5 @@ impl NodeHandle {
         let until = deadline.min(Instant::now() + timeout);
         // The change is committed regardless, and lagging members will catch up.
         let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
-    }
-}
-
-/// Whether the layout has the requested replication factor in every data centre.
-fn has_replication(layout: &Layout, wanted: &Replication) -> bool {
-    let mut centres: BTreeSet<&str> = layout.members().iter().map(|member| &*member.dc).collect();
-    if let Replication::Centres(factors) = wanted {
-        centres.extend(factors.keys().map(String::as_str));
-    }
-    centres.into_iter().all(|dc| layout.replication().factor(dc) == wanted.factor(dc))
-}
-
-#[cfg(test)]
-mod tests {
-    use kvorum_cluster::LayoutMember;
-    use kvorum_record::NodeId;
-    use kvorum_ring::Partitions;
-
-    use super::*;
-
-    #[test]
-    fn equivalent_replication_specs_match_the_cluster() {
-        let member = |(id, dc): (u64, &str)| LayoutMember {
-            id: NodeId(id),
-            name: format!("n{id}").into(),
-            dc: dc.into(),
-            rack: "rack1".into(),
-            weight: 1,
-        };
-        let members = [(1, "a"), (2, "a"), (3, "b"), (4, "b")].map(member).into();
-        let layout =
-            Layout::found(Partitions::new(4).unwrap(), &Replication::PerCentre(2), members)
-                .unwrap();
-        let same = |text: &str| has_replication(&layout, &text.parse().unwrap());
-        assert!(same("2") && same("a=2,b=2"));
-        assert!(!same("3") && !same("a=2") && !same("a=2,b=3"));
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use kvorum_cluster::{Cluster, Keyspace, KeyspaceChange, Layout};
+use kvorum_cluster::{ChangeId, Cluster, Conversion, Keyspace, KeyspaceChange, Layout};
 use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal};
 use kvorum_engine::Shares;
 use kvorum_frontend::Right;
@@ -30,10 +30,15 @@ pub(crate) struct ConversionReport {
 }
 
 impl ConversionReport {
-    /// For how long writes are rejected. Even an empty keyspace has to pass through the phases.
+    /// For how long writes are rejected.
     pub(crate) fn duration_ms(&self) -> u64 {
-        (1 + self.bytes.div_ceil(COPY_BYTES_PER_SECOND)) * 1000
+        copy_duration_ms(self.bytes)
     }
+}
+
+/// Even an empty keyspace has to pass through the phases.
+pub(super) fn copy_duration_ms(bytes: u64) -> u64 {
+    (1 + bytes.div_ceil(COPY_BYTES_PER_SECOND)) * 1000
 }
 
 impl Admin {
@@ -48,7 +53,7 @@ impl Admin {
         let change = change(name, goal);
         let proposal = Proposal::new(ClusterChange::Keyspace(change.clone()), self.requester(&[]));
         self.administer(action(name, goal), async |node| {
-            let bytes = node.check_copy(&change).await?;
+            let bytes = node.check_copy(&change).await?.unwrap_or(0);
             let left = deadline.saturating_duration_since(Instant::now());
             let changed = node.propose(proposal, left).await?;
             let (cluster, status) = node.conversion_of(name).await?;
@@ -82,7 +87,7 @@ impl Admin {
         let node = self.authorize(action(name, goal))?;
         let change = change(name, goal);
         node.ask(|reply| ControlEvent::Check(change.clone(), reply)).await??;
-        let bytes = node.check_copy(&change).await?;
+        let bytes = node.check_copy(&change).await?.unwrap_or(0);
         let (cluster, status) = node.conversion_of(name).await?;
         let (_, keyspace) = cluster.catalog.apply(&change).map_err(ChangeError::from)?;
         if status.is_none() {
@@ -104,30 +109,33 @@ impl NodeHandle {
         Ok((cluster.ok_or_else(missing)?, status.filter(|status| &*status.keyspace == name)))
     }
 
-    /// Estimates the size of the copy that a change would start, and checks that it fits. All
-    /// members are asked, because this node may hold none of the keyspace.
-    async fn check_copy(&self, change: &KeyspaceChange) -> Result<u64, AdminError> {
-        let view = self.view();
-        let layout = layout_of(&view)?;
-        let KeyspaceChange::Convert { name, placement } = change else { return Ok(0) };
-        if let Placement::Range(_) = placement {
-            return Ok(0);
-        }
-        if !view.catalog.apply(change).is_ok_and(|(next, _)| next != *view.catalog) {
-            return Ok(0);
-        }
+    /// Estimates the size of the copy that a change would start, and checks that it fits. `None` if
+    /// it would start none. All members are asked, because this node may hold none of the keyspace.
+    pub(super) async fn check_copy(
+        &self,
+        change: &KeyspaceChange,
+    ) -> Result<Option<u64>, AdminError> {
+        layout_of(&self.view())?;
+        let Some(current) = self.snapshot.borrow().cluster.clone() else { return Ok(None) };
+        let id = ChangeId { node: self.view().me, ticket: 0 };
+        let Ok((next, keyspace)) = current.apply(id, change) else { return Ok(None) };
+        let started =
+            next.catalog.conversion().filter(|it| current.catalog.conversion() != Some(it));
+        let (Some(conversion), Some(layout)) = (started, &next.layout) else { return Ok(None) };
+        let name = &keyspace.name;
         let stats = self.monitor.stats(0).await.ok_or_else(AdminError::stopping)?;
-        let replicas = layout.holders(PartitionId(0)).len().max(1) as u64;
+        let first = current.catalog.in_pool(keyspace.id, PartitionId(0));
+        let replicas = layout.holders(first).len().max(1) as u64;
         if stats.keyspaces.iter().all(|keyspace| keyspace.bytes.is_none()) {
             // The engine only knows its total size, and an upper bound is no reason to refuse.
             let gauges = stats.members.iter().filter_map(|member| member.gauges.as_ref());
-            return Ok(gauges.map(|gauges| gauges.store_bytes / replicas).sum());
+            return Ok(Some(gauges.map(|gauges| gauges.store_bytes / replicas).sum()));
         }
         let measured = stats.keyspaces.iter().find(|keyspace| keyspace.name == **name);
         let bytes = measured.and_then(|keyspace| keyspace.bytes).unwrap_or(0) / replicas;
         for MemberStats { member, gauges, .. } in &stats.members {
             let placed = layout.members().iter().find(|placed| placed.id.to_string() == member.id);
-            let needed = placed.map_or(0, |placed| share(layout, *placement, placed.id, bytes));
+            let needed = placed.map_or(0, |placed| share(layout, conversion, placed.id, bytes));
             if let Some(room) = gauges.as_ref().and_then(room).filter(|room| *room < needed) {
                 let message = format!(
                     "{} needs about {} of disk space for the copy of `{name}`, but has {} above \
@@ -139,7 +147,7 @@ impl NodeHandle {
                 return Err(AdminError::change(ChangeErrorKind::Refused, message));
             }
         }
-        Ok(bytes)
+        Ok(Some(bytes))
     }
 }
 
@@ -156,11 +164,12 @@ fn change(name: &str, goal: Option<Placement>) -> KeyspaceChange {
 }
 
 /// The part of a keyspace's `bytes` that a member stores, if tags are spread evenly.
-fn share(layout: &Layout, placement: Placement, member: NodeId, bytes: u64) -> u64 {
-    match placement {
+fn share(layout: &Layout, conversion: &Conversion, member: NodeId, bytes: u64) -> u64 {
+    let held = layout.whole(member).filter(|held| layout.pool_of(*held) == conversion.pool);
+    match conversion.placement {
         Placement::Single(only) if layout.whole(member).any(|held| held == only) => bytes,
         Placement::Single(_) => 0,
-        _ => bytes / u64::from(layout.partitions().count()) * layout.share(member) as u64,
+        _ => bytes / u64::from(layout.hash_space().count()) * held.count() as u64,
     }
 }
 

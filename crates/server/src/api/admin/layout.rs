@@ -108,12 +108,13 @@ fn warnings(layout: &Layout) -> Vec<String> {
     }
     if let Some(dc) = layout.leading_centre()
         && (!layout.members().iter().any(|member| *member.dc == *dc && member.weight > 0)
-            || layout.replication().factor(dc) == 0)
+            || !layout.uses_centre(dc))
     {
         warnings
             .push(format!("{dc} should lead, but gets no replicas; see `kvctl layout leaders`"));
     }
     warnings.extend(shortfalls(layout));
+    warnings.extend(layout.keyspace_shortfalls());
     warnings.extend(layout.rack_warnings());
     warnings
 }
@@ -122,7 +123,7 @@ fn warnings(layout: &Layout) -> Vec<String> {
 fn shortfalls(layout: &Layout) -> Vec<String> {
     let mut warnings = Vec::new();
     let weighted = layout.members().iter().filter(|member| member.weight > 0);
-    for member in weighted.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
+    for member in weighted.clone().filter(|member| !layout.uses_centre(&member.dc)) {
         warnings.push(format!(
             "{} will store no data: its data centre {} has no replicas; see `kvctl layout \
              replicate`",
@@ -139,7 +140,7 @@ fn shortfalls(layout: &Layout) -> Vec<String> {
         }));
     }
     let factor: usize = centres.iter().map(|dc| usize::from(layout.replication().factor(dc))).sum();
-    let rows = layout.partitions().iter().map(|partition| layout.wanted(partition).len());
+    let rows = layout.hash_space().iter().map(|partition| layout.wanted(partition).len());
     let min_replicas = rows.min().unwrap_or(0);
     if min_replicas < factor {
         warnings.push(format!(

@@ -105,6 +105,13 @@ impl Journals {
         Ok(())
     }
 
+    /// Records in the catalog that the journals outside the keyspace's pool have no rows left.
+    pub(super) async fn record_departure(&self, node: &NodeHandle) -> Result<(), AdminError> {
+        let change = KeyspaceChange::RecordRangesLeft { storage_id: self.storage_id };
+        node.propose(Proposal::new(ClusterChange::Keyspace(change), None), TIMEOUT).await?;
+        Ok(())
+    }
+
     /// Records in the catalog that ranges may move to a journal, unless it says so already.
     async fn claim(&self, node: &NodeHandle, journal: u32) -> Result<(), AdminError> {
         let partition = PartitionId(journal as u16);

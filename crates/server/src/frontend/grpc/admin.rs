@@ -15,7 +15,7 @@ pub(super) mod why;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_cluster::{KeyspaceChange, Layout};
+use kvorum_cluster::{KeyspaceChange, Layout, PoolId};
 use kvorum_ring::Placement;
 use kvorum_wire::AFTER_EPOCH_HEADER;
 use kvorum_wire::v1;
@@ -106,7 +106,7 @@ impl v1::admin_server::Admin for AdminService {
         }
         let place = key.map(|key| place(&admin, layout, &keyspace, &key));
         let mut first: BTreeMap<u16, u32> = BTreeMap::new();
-        for partition in layout.partitions().iter() {
+        for partition in layout.all_partitions() {
             if let Some(index) = layout.holders(partition).first() {
                 *first.entry(*index).or_default() += 1;
             }
@@ -124,7 +124,7 @@ impl v1::admin_server::Admin for AdminService {
         Ok(Response::new(v1::RingResponse {
             place,
             shares,
-            partitions: layout.partitions().count(),
+            partitions: layout.hash_space().count(),
             epoch: layout.epoch(),
             replication: layout.replication().to_string(),
         }))
@@ -196,11 +196,19 @@ impl v1::admin_server::Admin for AdminService {
                 up: member.is_some_and(kvorum_cluster::ViewMember::is_usable),
             }
         });
-        let rows = layout.partitions().iter().map(|partition| v1::TopologyRow {
+        let mut rows = layout.all_partitions().map(|partition| v1::TopologyRow {
             nodes: layout.holders(partition).into_iter().map(u32::from).collect(),
         });
+        let hash_space = layout.hash_space();
+        let pools = admin.keyspaces(&view).filter_map(|keyspace| {
+            let pool = view.catalog.pool(keyspace.id);
+            (pool != PoolId::SHARED).then(|| (keyspace.name.to_string(), pool.0.into()))
+        });
+        // Partitions are numbered within their pool, so a client that knows no pools finds a row
+        // for each. The node there forwards its requests.
         let placements = admin.keyspaces(&view).filter_map(|keyspace| {
-            let placement = view.catalog.placement(keyspace.id);
+            let placement =
+                PoolId::SHARED.placement(view.catalog.placement(keyspace.id), hash_space);
             (placement != Placement::Key)
                 .then(|| (keyspace.name.to_string(), placement.to_number()))
         });
@@ -209,13 +217,19 @@ impl v1::admin_server::Admin for AdminService {
             if !admin.may_see_boundaries(&keyspace.name) {
                 return None;
             }
-            Some((keyspace.name.to_string(), ranges_to_wire(ranges)))
+            let mut ranges = ranges_to_wire(ranges);
+            for partition in &mut ranges.partitions {
+                *partition %= hash_space.count();
+            }
+            Some((keyspace.name.to_string(), ranges))
         });
         let mut response = Response::new(v1::TopologyResponse {
             epoch: layout.epoch(),
-            partitions: layout.partitions().count(),
+            partitions: layout.hash_space().count(),
             nodes: nodes.collect(),
-            rows: rows.collect(),
+            rows: rows.by_ref().take(hash_space.count() as usize).collect(),
+            pool_rows: rows.collect(),
+            pools: pools.collect(),
             placements: placements.collect(),
             ranges: ranges.collect(),
         });

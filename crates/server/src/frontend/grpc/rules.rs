@@ -82,6 +82,7 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Cluster/HoldUpgrade" => ("upgrade.hold", Admin),
         "/kvorum.v1.Cluster/FinishUpgrade" => ("upgrade.finish", Admin),
         "/kvorum.v1.Keyspaces/ConvertKeyspace" => ("keyspace.convert", Admin),
+        "/kvorum.v1.Keyspaces/ReplicateKeyspace" => ("keyspace.replicate", Admin),
         "/kvorum.v1.Maintenance/Verify" => ("verify", Admin),
         "/kvorum.v1.Maintenance/Compact" => ("compact", Admin),
         "/kvorum.v1.Maintenance/ListCopies" => ("history.list", Admin),

@@ -11,8 +11,8 @@ use kvorum_cluster::{
 };
 use kvorum_control::{
     ChangeError, ChangeOutcome, ClusterStatus, ControlInput, ConversionStatus, Figures, Health,
-    LayoutRequest, MemberEvent, MoveForecast, NodeWorkload, Problem, ProblemKind, Proposal, Status,
-    VerifyStatus,
+    LayoutRequest, MemberEvent, MoveForecast, NodeWorkload, Problem, ProblemKind, Proposal,
+    RelocationStatus, Status, VerifyStatus,
 };
 use kvorum_node::strong::history::HistoryChoice;
 use kvorum_node::{ScanPage, ScanSince};
@@ -43,6 +43,8 @@ pub(crate) enum ControlEvent {
     Status(oneshot::Sender<Status>),
     /// Reports the cluster state, and the progress of the conversion in that state.
     Conversion(oneshot::Sender<(Option<Arc<Cluster>>, Option<ConversionStatus>)>),
+    /// Reports on the replicas of the keyspace with this name, if it exists.
+    Relocation(Arc<str>, oneshot::Sender<Option<RelocationState>>),
     /// Reports the cluster's problems.
     Health(oneshot::Sender<Health>),
     /// Reports the problems that block rebalancing in a current or planned layout.
@@ -183,4 +185,13 @@ impl Snapshot {
             duplicate_of: None,
         }
     }
+}
+
+/// A cluster state, and the change of one keyspace's replicas in that state.
+#[derive(Debug)]
+pub(crate) struct RelocationState {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) status: Option<RelocationStatus>,
+    /// Warnings about the copies that no change deletes.
+    pub(crate) lasting_copies: Vec<String>,
 }

@@ -41,7 +41,7 @@ fn warning(view: &View, word: &str) -> Option<String> {
     let keyspace = &view.catalog.by_id(KeyspaceId(numbers.next()?.parse().ok()?))?.name;
     let partition = PartitionId(numbers.next()?.parse().ok()?);
     let coordinator = PartitionId(numbers.next()?.parse().ok()?);
-    if !view.layout.as_ref()?.partitions().contains(coordinator) {
+    if !view.layout.as_ref()?.has_partition(coordinator) {
         return None;
     }
     let why = if view.has_quorum(coordinator, |replica| replica.up) {

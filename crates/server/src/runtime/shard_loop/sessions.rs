@@ -292,6 +292,13 @@ impl Sessions {
         }
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= usize::from(pending.kind != RequestKind::Internal);
+        // A scan by hash or tag numbers the partitions of every pool from 0.
+        if let ClientResponse::Page { partition, .. } = &mut response
+            && pending.placement.first_partition().is_none()
+            && let Some(part) = u32::from(partition.0).checked_rem(partitions)
+        {
+            partition.0 = part as u16;
+        }
         let partitions = pending.only_partition.map_or(partitions, |only| u32::from(only.0) + 1);
         let Pending { id, kind, refusal, observer, counted, sampled, placement, .. } = pending;
         let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
@@ -466,7 +473,7 @@ impl ShardLoop {
                 && let Some(layout) = &view.layout
             {
                 pending.only_partition =
-                    placement.partition_of_range(layout.partitions(), &range.prefix, &[], None);
+                    placement.partition_of_range(layout.hash_space(), &range.prefix, &[], None);
             }
         }
         let Ticket { from, reserved_at, arrived, .. } = ticket;
@@ -559,7 +566,7 @@ impl ShardLoop {
         }
         let steps = self.shard.followed(to).unwrap_or_default();
         let layout = self.shard.view().layout.as_ref();
-        let partitions = layout.map_or(0, |layout| layout.partitions().count());
+        let partitions = layout.map_or(0, |layout| layout.hash_space().count());
         self.sessions.reply(to, response, partitions, steps);
     }
 }

@@ -60,6 +60,7 @@ impl Model {
         );
         let owners = starts.iter().map(|start| Bytes::from(*start)).zip(0..);
         let create = KeyspaceChange::Create {
+            replication: None,
             name: "db0".into(),
             mode: Mode::Strong,
             placement: Placement::Range(PartitionId(0)),

@@ -61,7 +61,7 @@ impl Pull {
         // An idle partition shares tables with busy ones, so its stored cursor must not lag far
         // either. Saved cursors are writes too, but too few to keep each other going.
         let view = env.cx.view();
-        let partitions = view.layout.as_ref().map_or(0, |layout| layout.partitions().count());
+        let partitions = view.layout.as_ref().map_or(0, |layout| layout.partition_count());
         let max_lag = 2 * u64::from(partitions) * view.replicas(self.partition).count() as u64;
         let is_recent = state.stored.get(&self.node).is_some_and(|stored| {
             stored.merged.opening == merged.opening

@@ -34,7 +34,7 @@ impl Neighbours {
     pub(super) fn observe(&mut self, cx: &Context) {
         let view = cx.view();
         let mut left: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for partition in view.layout.iter().flat_map(|layout| layout.partitions().iter()) {
+        for partition in view.layout.iter().flat_map(|layout| layout.all_partitions()) {
             for replica in view.replicas(partition) {
                 if replica.silent && replica.centre == view.local_centre() {
                     *left.entry(replica.id).or_default() += 1;

@@ -1,6 +1,9 @@
 //! Keyspace requests and responses in protobuf.
 
-use kvorum_cluster::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout, Mode};
+use kvorum_cluster::{
+    Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout, Mode, OwnReplication,
+};
+use kvorum_control::{RelocationPhase, RelocationStatus};
 use kvorum_journal::Range;
 use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
@@ -39,6 +42,13 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
         request: Request<v1::ConvertKeyspaceRequest>,
     ) -> Result<Response<v1::ConvertKeyspaceResponse>, Status> {
         Ok(Response::new(convert(&self.admin(&request), request.into_inner()).await?))
+    }
+
+    async fn replicate_keyspace(
+        &self,
+        request: Request<v1::ReplicateKeyspaceRequest>,
+    ) -> Result<Response<v1::ReplicateKeyspaceResponse>, Status> {
+        Ok(Response::new(replicate(&self.admin(&request), request.into_inner()).await?))
     }
 
     async fn list_ranges(
@@ -160,10 +170,7 @@ pub(super) async fn create(
     request: v1::CreateKeyspaceRequest,
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = request.keyspace.unwrap_or_default();
-    if !keyspace.replication.is_empty() {
-        let replication = keyspace.replication.parse::<Replication>();
-        admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
-    }
+    let replication = replication_from_wire(&keyspace.replication, request.force)?;
     let (mode, options) = creation_from_wire(&keyspace)?;
     let placement = if keyspace.placement.is_empty() && mode == Mode::Strong {
         admin.default_strong_placement(&keyspace.name)
@@ -185,7 +192,7 @@ pub(super) async fn create(
         _ => return Err(BadCatalog::BoundariesWithoutRanges.into()),
     };
     let name = keyspace.name.into();
-    let change = KeyspaceChange::Create { name, mode, placement, ranges, options };
+    let change = KeyspaceChange::Create { name, mode, placement, ranges, options, replication };
     apply(admin, change, request.timeout_ms).await
 }
 
@@ -214,6 +221,61 @@ async fn convert(
         conversion: report.status.map(conversion_to_wire),
         version: catalog.version(),
     })
+}
+
+async fn replicate(
+    admin: &Admin,
+    request: v1::ReplicateKeyspaceRequest,
+) -> Result<v1::ReplicateKeyspaceResponse, AdminError> {
+    let name = &request.name;
+    let timeout = timeout(request.timeout_ms);
+    let report = match replication_from_wire(&request.replication, request.force)? {
+        Some(replication) if !request.dry_run => {
+            admin.replicate_keyspace(name, replication, request.may_reject_writes, timeout).await?
+        }
+        replication => admin.plan_replication(name, replication, timeout).await?,
+    };
+    let cluster = &report.state.cluster;
+    let keyspace = to_wire(admin, cluster.layout.as_deref(), &cluster.catalog, &report.keyspace);
+    Ok(v1::ReplicateKeyspaceResponse {
+        keyspace: Some(keyspace),
+        rejects_writes: report.copied_bytes.is_some(),
+        bytes: report.copied_bytes.unwrap_or(0),
+        duration_ms: report.duration_ms(),
+        progress: report.state.status.map(relocation_to_wire),
+        warnings: report.state.lasting_copies,
+    })
+}
+
+fn relocation_to_wire(status: RelocationStatus) -> v1::ReplicationProgress {
+    let mut progress = v1::ReplicationProgress {
+        replication: status.replication.to_string(),
+        phase: status.phase.name().to_owned(),
+        obstacle: status.obstacle,
+        ..v1::ReplicationProgress::default()
+    };
+    match status.phase {
+        RelocationPhase::Copying(copy) => progress.conversion = Some(conversion_to_wire(copy)),
+        RelocationPhase::Moving { moves_left } => {
+            progress.moves_left = u32::try_from(moves_left).unwrap_or(u32::MAX);
+        }
+        RelocationPhase::Deleting { waiting_for } => progress.waiting_for = waiting_for,
+    }
+    progress
+}
+
+/// `None` if the text is empty.
+fn replication_from_wire(
+    text: &str,
+    is_forced: bool,
+) -> Result<Option<OwnReplication>, AdminError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    match text.parse::<Replication>() {
+        Ok(factors) => Ok(Some(OwnReplication { factors, is_forced })),
+        Err(error) => Err(AdminError::invalid(error.to_string())),
+    }
 }
 
 fn new_placement(admin: &Admin, keyspace: &str, name: &str) -> Result<Placement, BadCatalog> {
@@ -248,7 +310,8 @@ fn to_wire(
     catalog: &Catalog,
     keyspace: &Keyspace,
 ) -> v1::Keyspace {
-    let replication = layout.map_or_default(|layout| layout.replication().to_string());
+    let pool = catalog.pool(keyspace.id);
+    let replication = layout.map_or_default(|layout| layout.pools().replication(pool).to_string());
     let max_pair_bytes = catalog.pair_bytes(keyspace.id);
     let cluster = layout.map_or(DEFAULT_PAIR_BYTES, Layout::pair_bytes);
     let effective_max_pair_bytes = max_pair_bytes.unwrap_or(cluster);

@@ -10,6 +10,7 @@ use kvorum_record::NodeId;
 use kvorum_wire::v1;
 
 use crate::api::admin::{Admin, AdminError, LayoutReport};
+use crate::codec::cluster::pools_to_wire;
 
 pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResponse {
     let LayoutReport { layout, members, workloads, bytes_to_move, forecast, warnings } = report;
@@ -59,9 +60,15 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         to_node: name(it.to),
         begun: it.has_begun,
     });
+    let mut pools = pools_to_wire(layout.pools());
+    pools.retain(|pool| !pool.keyspace.is_empty());
+    for pool in pools.iter_mut().filter(|pool| !admin.may_see(&pool.keyspace)) {
+        pool.keyspace.clear();
+    }
     v1::ShowLayoutResponse {
         epoch: layout.epoch(),
-        partitions: layout.partitions().count(),
+        partitions: layout.hash_space().count(),
+        pools,
         replication: layout.replication().to_string(),
         nodes,
         moves: moves.collect(),

@@ -224,11 +224,14 @@ fn keyspace(
     let conversion = conversion.map(
         |running| json!({ "placement": running.placement.name(), "phase": running.phase.name() }),
     );
+    let pool = view.catalog.pool(keyspace.id);
+    let replication = view.layout.as_ref().map(|it| it.pools().replication(pool).to_string());
     json!({
         "name": &*keyspace.name,
         "mode": keyspace.mode.to_string(),
         "placement": view.catalog.placement(keyspace.id).name(),
         "conversion": conversion,
+        "replication": replication,
         "read": level(settings.read),
         "write": level(settings.write),
         "min_read": settings.min_read.max(1),

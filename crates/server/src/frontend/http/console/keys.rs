@@ -49,7 +49,7 @@ pub(super) async fn page(
     let prefix = query.bytes("prefix")?.unwrap_or_default();
     let placement = viewer.admin().placement(reader.keyspace());
     let mut first = Cursor { placement, ..Cursor::default() };
-    let partitions = layout_of(&viewer.admin().view())?.partitions();
+    let partitions = layout_of(&viewer.admin().view())?.hash_space();
     let mut last_partition = u16::try_from(partitions.count() - 1).unwrap_or(u16::MAX);
     if matches!(placement, Placement::Range(_) | Placement::Tag)
         && let Some(partition) = placement.partition_of_range(partitions, &prefix, &[], None)

@@ -29,9 +29,9 @@ pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
     let node = admin.node_name();
     render(move || {
         let layout = report.as_ref().map(|report| &*report.layout);
-        let count = layout.map_or(0, |layout| layout.partitions().count());
+        let count = layout.map_or(0, |layout| layout.partition_count());
         let members = layout.map_or_default(Layout::members);
-        let holders = layout.iter().flat_map(|it| it.partitions().iter().map(|at| it.holders(at)));
+        let holders = layout.iter().flat_map(|it| it.all_partitions().map(|at| it.holders(at)));
         json!({
             "now_ms": status.unix_ms,
             "node": node,

@@ -69,7 +69,7 @@ pub(super) fn figures(
         Figure::gauge(
             "kvorum_partitions",
             "Number of partitions of the cluster",
-            layout.map_or(0, |it| it.partitions().count().into()),
+            layout.map_or(0, |it| it.partition_count().into()),
         ),
         Figure::gauge(
             "kvorum_partitions_without_quorum",
