@@ -122,6 +122,32 @@ fn commands_that_cannot_be_forwarded_have_their_keys_read_again() {
     assert_copied(&cluster, &real.address, &[0, 3], 0);
 }
 
+#[track_caller]
+fn assert_refuses_to_erase(cluster: &Cluster, arguments: &str) {
+    let mut follower = Follower::start(cluster, arguments);
+    follower.expect("following it would erase the copy");
+    assert_eq!(follower.process.wait().code(), Some(4));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn an_empty_source_erases_no_copy_that_lacks_a_position() {
+    // Following by notifications stores no position, like a copy that was interrupted.
+    let notifying = ["--rename-command", "PSYNC", "", "--notify-keyspace-events", "EA"];
+    let real = RedisServer::start_with(&notifying);
+    let cluster = start(1, &[]);
+    Raw::connect(&real.address).run("SET only copy");
+    let mut follower = Follower::start(&cluster, &real.address);
+    follower.expect("to cut over");
+    follower.process.kill();
+
+    for flags in [&notifying[..], &SOURCE_FLAGS] {
+        let empty = RedisServer::start_with(flags);
+        assert_refuses_to_erase(&cluster, &empty.address);
+    }
+    assert_eq!(Raw::connect(&cluster.node("n1").redis).run("GET only"), Value::bulk("copy"));
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_lost_position_starts_a_new_copy_unless_the_source_is_empty() {
@@ -137,9 +163,7 @@ fn a_lost_position_starts_a_new_copy_unless_the_source_is_empty() {
     follower.process.kill();
 
     let empty = RedisServer::start_with(&["--repl-diskless-sync-delay", "0"]);
-    let refused =
-        kvctl(&cluster, &format!("import --follow redis://{}", arguments(&empty.address)));
-    assert_fails(&refused, 4, "following it would erase the copy");
+    assert_refuses_to_erase(&cluster, &arguments(&empty.address));
 
     source.run("DEL app:gone");
     for _ in 0..10 {

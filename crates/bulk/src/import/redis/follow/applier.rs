@@ -78,7 +78,10 @@ impl<'a> Applier<'a> {
     /// Returns once the copy has caught up after a stop request.
     pub(super) async fn run(mut self) -> Result<(), FollowError> {
         let run = self.session.run;
-        let mut position_due_at = Instant::now();
+        // A run that has reported that it has caught up must be able to resume.
+        self.mirrors.push_position(Some(&self.position));
+        self.mirrors.commit(run).await?;
+        let mut position_due_at = Instant::now() + POSITION_INTERVAL;
         loop {
             self.position.history = Rc::clone(&self.stream.history.borrow());
             let is_stop_new = run.is_stopping() && self.stop_offset.is_none();

@@ -38,8 +38,8 @@ pub enum FollowError {
     /// The position in this keyspace is gone, or belongs to another run.
     #[error("another import has taken over `{0}`, or the keyspace was emptied")]
     Superseded(String),
-    /// The source is empty and has another history than the copy, as after a restart without
-    /// persistence. The copy may be all that is left of its data, and is kept.
+    /// The source is empty, and is not known to have the history of the copy, as after a restart
+    /// without persistence. The copy may be all that is left of its data, and is kept.
     #[error("the source has restarted without any keys, and following it would erase the copy")]
     SourceEmptied,
     /// The copy has to start again, for this reason.

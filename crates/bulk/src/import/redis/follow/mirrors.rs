@@ -68,6 +68,29 @@ impl Mirrors {
         try_join_all(self.iter_mut().map(|mirror| mirror.commit(run))).await.map(drop)
     }
 
+    /// Refuses to go on from a source without any keys, if that would erase copied ones.
+    ///
+    /// The copy may be all that is left of a source that has restarted without persistence. Only a
+    /// position in the source's own `history` shows that a command has deleted its keys instead. A
+    /// copy that was interrupted, or that follows notifications, has no position.
+    pub(super) async fn check_emptied_source(
+        &self,
+        session: &Session<'_>,
+        history: Option<&str>,
+    ) -> Result<(), FollowError> {
+        let scope = &session.scope;
+        for mirror in self.iter() {
+            let is_same_history =
+                mirror.saved.as_ref().is_some_and(|saved| Some(&*saved.history) == history);
+            if !is_same_history
+                && has_data(&mirror.client, &scope.prefix, |key| scope.contains(key)).await?
+            {
+                return Err(FollowError::SourceEmptied);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn stale_count(&self) -> u64 {
         self.iter().map(|mirror| mirror.stale_count).sum()
     }
@@ -109,7 +132,7 @@ async fn claim(
     // application's new data. Every session writes its state before any key, so the keys are looked
     // for first.
     let keys = StateKeys::of(&session.scope);
-    let has_data = has_data(&client, &session.scope.prefix).await?;
+    let has_data = has_data(&client, &session.scope.prefix, |_| true).await?;
     let states = keys_with_prefix(&client, &keys.family).await?;
     if has_data && states.is_empty() {
         return Err(unfit(format!(
@@ -153,11 +176,16 @@ fn objection(keyspace: &Keyspace) -> Option<String> {
     }
 }
 
-async fn has_data(client: &Client, prefix: &Bytes) -> Result<bool, Error> {
+async fn has_data(
+    client: &Client,
+    prefix: &Bytes,
+    counts: impl Fn(&[u8]) -> bool,
+) -> Result<bool, Error> {
     let mut scan = client.scan(ScanOptions::new().prefix(prefix.clone()).keys_only());
     while let Some(page) = next_page(&mut scan).await? {
-        let mut rows = page.rows.iter().filter(|typed| !typed.row.versions.is_empty());
-        if rows.any(|typed| !typed.row.key.starts_with(STATE_PREFIX.as_bytes())) {
+        let rows = page.rows.iter().filter(|typed| !typed.row.versions.is_empty());
+        let mut keys = rows.map(|typed| &typed.row.key);
+        if keys.any(|key| !key.starts_with(STATE_PREFIX.as_bytes()) && counts(key)) {
             return Ok(true);
         }
     }

@@ -48,7 +48,11 @@ pub(super) async fn follow(
     // The copy is about to differ from any stored position.
     mirrors.push_position(None);
     mirrors.commit(session.run).await?;
-    let mut subscriber = Link::connect(session.address()).await?.connection;
+    let source = Link::connect(session.address()).await?;
+    if source.used_databases().next().is_none() {
+        mirrors.check_emptied_source(session, None).await?;
+    }
+    let mut subscriber = source.connection;
     let is_on = are_notifications_on(&mut subscriber).await?;
     let subscribed = subscriber.call_nested(&[b"PSUBSCRIBE", b"__key*@*__:*"], 1024).await?;
     if !is_on || subscribed.is_err() {

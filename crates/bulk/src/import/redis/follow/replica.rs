@@ -57,8 +57,8 @@ pub(super) async fn follow(
         Handshake::Refused(error) => return Ok(Outcome::Refused(error)),
         Handshake::Continued(link) => (link, None),
         Handshake::Snapshot(mut link) => {
-            if used.is_empty() && saved.iter().any(|saved| saved.history != link.history) {
-                return Err(FollowError::SourceEmptied);
+            if used.is_empty() {
+                mirrors.check_emptied_source(session, Some(&link.history)).await?;
             }
             if earliest.is_some() {
                 let why = "the source no longer has the commands since the stored position";
