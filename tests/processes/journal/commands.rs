@@ -172,13 +172,14 @@ fn a_full_disk_leaves_reads_and_deletes_working_even_for_a_new_leader() {
 fn a_timeout_behind_a_slow_script_says_so() {
     use crate::redis::harness::{Raw, Value, start};
 
-    let cluster = start(1, &["--redis-script-timeout", "2s"]);
-    let mut db = Raw::connect(&cluster.node("n1").redis);
+    let cluster = start(1, &["--redis-script-timeout", "4m"]);
+    let node = cluster.node("n1");
+    let mut db = Raw::connect(&node.redis);
     assert_eq!(db.run("SET key value"), Value::ok());
+    db.send(&["EVAL", "redis.call('GET', KEYS[1]) while true do end", "1", "key"]);
+    // Unlike `kvctl`, this client has no deadline of its own that a busy node could miss.
     wait_for("a get times out while the script runs", || {
-        db.send(&["EVAL", "redis.call('GET', KEYS[1]) while true do end", "1", "key"]);
-        let output = cluster.kvctl("n1", &["-k", "db0", "get", "key", "--timeout", "500ms"]);
-        db.read();
-        String::from_utf8(output.stderr).unwrap().find("an earlier slow command")
+        let response = xtask::process::http::get(&node.client, "/v1/kv/db0/key?timeout=500ms", &[]);
+        response.unwrap().find("an earlier slow command")
     });
 }
