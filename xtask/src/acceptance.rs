@@ -12,6 +12,7 @@ mod follow;
 mod gossip;
 mod install;
 mod large;
+pub(crate) mod long;
 mod moves;
 mod packages;
 mod upgrade;
@@ -67,6 +68,8 @@ enum Part {
     Upgrade,
     /// Runs the other tests in modules named `acceptance`, with optimised programs.
     Tests,
+    /// Runs the tests in modules named `long`, and the longest simulations.
+    Long,
     /// Runs the tests of placement `single` on `range`, while ranges move all the time.
     Moves,
     /// Cuts off one of two data centres that are 80 ms apart, and measures its return; needs root.
@@ -152,6 +155,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let run = match part {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
+            Part::Long => long::run,
             Part::Moves => moves::run,
             Part::Centres => centres::run,
             Part::Backup => backup::run,

@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use tempfile::NamedTempFile;
 
+use crate::acceptance::long;
 use crate::process::OwnedChild;
 use crate::{cargo, columns, crates, examples, layers, links, purity, release, step};
 
@@ -25,7 +26,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("links", || links::check(root))?;
     step("crates", || crates::check(root))?;
     // They run in virtual time, so they can use the CPU that the other steps leave idle.
-    let simulating = Background::start(simulations(root, &[]).args(NOT_IN_CI))?;
+    let simulating = Background::start(simulations(root, &[]).args(NOT_IN_CI).args(long::skips()))?;
     step("clippy", || {
         // `--all-targets` omits those with `test = false`.
         ["--all-targets", "--test=it"].into_iter().try_for_each(|targets| {
@@ -42,9 +43,8 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("ignored tests", || {
         let mut command = ignored_tests(root, &[])?;
         skip_missing_suite(&mut command);
-        run(command.args(NOT_IN_CI).arg("--skip=long::"))
+        run(command.args(NOT_IN_CI).args(long::skips()))
     })?;
-    step("long tests", || run(ignored_tests(root, &[])?.args(["long::", &one_thread_per_cpu()])))?;
     step("simulations", || simulating.finish())?;
     let skipped = std::fs::read_to_string(skip_log.path())?;
     let count = skipped.lines().count();

@@ -49,7 +49,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn the_commands_in_the_docs_work() {
         let directory = tempfile::tempdir().unwrap();
         let Output { status, stdout, stderr } = follow(directory.path(), &[]);

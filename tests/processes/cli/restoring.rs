@@ -245,7 +245,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn random_entries_round_trip_in_each_format() {
         let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
         for (seed, flags) in
@@ -289,7 +289,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_node_crash_during_an_import_creates_no_siblings() {
         const KEYS: usize = 6000;
         let mut cluster = Cluster::start(3, &[]);

@@ -102,7 +102,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn entries_of_1_mib_work_on_every_path() {
         const KEYS: usize = 6;
         // With four nodes, some requests are forwarded.

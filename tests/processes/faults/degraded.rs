@@ -68,7 +68,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn shards_that_are_busy_for_10_s_make_no_suspect_and_no_stalled_disk() {
         let mut cluster = Cluster::start(3, &["--partitions", "8"]);
         create_sessions(&cluster);

@@ -80,7 +80,7 @@ fn assert_no_request_fails(shards: &str, rounds: u32) {
 
 mod long {
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_rolling_restart_fails_no_request() {
         super::assert_no_request_fails("2", 1);
     }

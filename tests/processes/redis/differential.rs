@@ -60,25 +60,25 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn random_commands_get_the_replies_of_redis() {
         run_seeds(Placement::Key, 0..32);
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_single_database_replies_and_notifies_as_redis_does() {
         run_seeds(Placement::Single, 0..2 * Placement::Single.groups().len() as u64);
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_database_in_ranges_replies_and_notifies_as_redis_does() {
         run_seeds(Placement::Range, 0..Placement::Range.groups().len() as u64);
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn one_tag_replies_and_notifies_as_redis_does() {
         run_seeds(Placement::Tag, 0..2);
     }

@@ -40,7 +40,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn no_increment_is_lost_or_doubled_when_a_node_is_killed() {
         let mut cluster = start(3, &[]);
         let nodes = replicas(&cluster, Workload::Counter.keys()[0]);
@@ -68,7 +68,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn histories_are_linearizable_while_nodes_are_killed_and_paused() {
         let mut cluster = start_keyed(3, &[]);
         let nodes = replicas(&cluster, Workload::Mixed.keys()[0]);

@@ -4,7 +4,7 @@ mod long {
     use crate::redis::harness::{Raw, Value, start};
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn no_write_fails_because_its_database_is_flushed() {
         let cluster = start(3, &[]);
         let mut flusher = Raw::connect(&cluster.node("n1").redis);
@@ -30,7 +30,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn sixteen_workers_create_and_flush_their_own_databases() {
         let cluster = start(3, &[]);
         std::thread::scope(|scope| {

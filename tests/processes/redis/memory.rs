@@ -80,7 +80,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn large_reads_take_turns_or_are_refused() {
         let cluster = node_with_pages("key");
         check(&cluster, &command("MGET", PAGES, "page#"), None);
@@ -91,7 +91,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_write_may_send_or_return_the_largest_string_but_not_both() {
         let cluster = start(1, &["--memory", "64MiB"]);
         let mut client = ready(&cluster.node("n1").redis);

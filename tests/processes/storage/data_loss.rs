@@ -348,7 +348,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
         // More partitions leave the readers time during the resync.
         let mut cluster = Cluster::bootstrap(3, &["--partitions", "64"], &[]);

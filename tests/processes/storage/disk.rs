@@ -207,7 +207,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_node_rejects_writes_before_it_fills_its_disk() {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = mount(temp.path(), 400) else { return };

@@ -140,7 +140,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn deleting_keys_on_a_full_disk_lets_writes_resume() {
         let Some(full) = Full::start(24, &["--memory", "64MiB"], &[]) else { return };
         assert_eq!(full.cluster.run("n1", &["get", "-k", "big", "k0"]).len(), VALUE_BYTES + 1);

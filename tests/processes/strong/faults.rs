@@ -71,7 +71,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_counter_and_a_lock_survive_a_killed_and_a_paused_leader() {
         let mut cluster = Cluster::start(3, &FLAGS);
         let load = start_load(&cluster);

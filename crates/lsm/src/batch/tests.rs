@@ -123,7 +123,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn values_over_the_size_limit_are_rejected() {
         let value = vec![0; MAX_VALUE + 1];
         let mut batch = Batch::new();

@@ -119,7 +119,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn thousands_of_crashes_lose_nothing_that_was_durable() {
         crash_anywhere(None, 5_000);
     }

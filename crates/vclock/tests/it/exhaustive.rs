@@ -87,7 +87,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn all_histories_of_nine_steps_agree_with_the_definition() {
         let (sizes, taken) = explore(World::new(true), 9).expect("every replica matches the model");
         println!("new worlds by steps: {sizes:?}; steps taken: {taken}");

@@ -29,7 +29,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn keys_and_values_are_shown_as_data_and_quoted_for_the_shell() {
         let mut browser = Chromium::start();
         let flags = [&FLAGS[..], &REDIS, &["--replication", "1", "--max-pair", "1MiB"]].concat();

@@ -75,7 +75,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn every_page_works_under_a_path_prefix_and_with_other_versions() {
         let mut browser = Chromium::start();
         let cluster = Cluster::start(1, &[&FLAGS[..], &["--replication", "1"]].concat());
@@ -99,7 +99,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn refreshes_show_new_data_and_keep_the_users_input() {
         let mut browser = Chromium::start();
         let cluster = Cluster::start(1, &[&FLAGS[..], &["--replication", "1"]].concat());

@@ -61,7 +61,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn promtool_accepts_the_configuration_and_passes_the_rule_tests() {
         require_tool("promtool");
         promtool(&["check", "config"], project_path(CONFIGURATION));

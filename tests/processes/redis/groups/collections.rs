@@ -15,7 +15,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn large_values_pass_through_the_tools() {
         let flags = [SINGLE, ["--partitions", "4"], ["--memory", "64MiB"], ["--console", "data"]];
         let cluster = start(3, &flags.concat());

@@ -139,7 +139,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
         let cluster = SHARED.get();
         let keys = Vec::from_iter((10..34).map(|key| key.to_string()));

@@ -43,7 +43,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_journal_finishes_moving_under_a_saturating_load() {
         let mut cluster = start(3, &[]);
         let mut writers = Vec::new();

@@ -220,7 +220,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn all_models_match_the_oracle() {
         compare_registers(12_000);
         compare_sets(12_000);

@@ -100,7 +100,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn syncs_of_logs_are_needed() {
         assert_skipping_is_detected(&[
             ("the header of a new WAL segment (log/writer, create)", |at| {
@@ -137,7 +137,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn syncs_of_directories_and_copies_are_needed() {
         assert_skipping_is_detected(&[
             ("the name of the directory (db/open, lock_dir)", |at| {

@@ -178,7 +178,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn acknowledged_writes_survive_loss_and_duplication() {
         acknowledged_writes_survive_loss_and_repetition(1010..1300);
     }

@@ -178,7 +178,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn every_order_with_more_fallbacks_and_hedges_matches_the_oracle() {
         let steps: u64 = (1..=3).map(|n| walk_all(n, 3, 4, n)).sum();
         std::eprintln!("{steps} states");

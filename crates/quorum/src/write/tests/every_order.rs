@@ -188,7 +188,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn every_order_of_four_replicas_with_fallbacks_and_timeouts_matches_the_oracle() {
         let steps: u64 =
             (1..=2).map(|stand_ins| walk_all(4, stand_ins, once, true, usize::MAX)).sum();
