@@ -200,7 +200,7 @@ impl Inspector<'_> {
             } else {
                 Phase::Stable
             },
-            partitions: layout.map_or(0, |layout| layout.partition_count()),
+            partitions: layout.map_or(0, Layout::partition_count),
             warnings: self.warnings(&members),
             last_event: self.topo.members.events().last(),
             members,

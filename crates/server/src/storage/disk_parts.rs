@@ -83,18 +83,19 @@ impl Contents {
         let mut spare_journals = MAX_JOURNALS;
         for keyspace in catalog.keyspaces() {
             let storage_id = catalog.storage_id(keyspace.id)?;
+            let used = held.iter().copied().filter(|id| catalog.uses_partition(storage_id, *id));
             let journals = match catalog.placement(keyspace.id) {
                 _ if !catalog.has_journals(storage_id) => Vec::new(),
                 Placement::Single(_) => catalog.chosen_partitions(keyspace.id),
                 // A journal keeps its entries for a while after its last range has left.
                 Placement::Range(_) => {
                     let mut journals = catalog.chosen_partitions(keyspace.id);
-                    journals.extend(held.iter().copied().take(spare_journals));
+                    journals.extend(used.take(spare_journals));
                     journals.sort_unstable();
                     journals.dedup();
                     journals
                 }
-                _ => held.iter().copied().take(spare_journals).collect(),
+                _ => used.take(spare_journals).collect(),
             };
             spare_journals = spare_journals.saturating_sub(journals.len());
 

@@ -66,12 +66,13 @@ pub(crate) fn admit(
     } else {
         "; placement `range` needs a strong keyspace"
     };
-    let exists = |assumed: Placement, partition| match assumed.first_partition() {
-        Some(_) => layout.has_partition(partition),
-        None => layout.hash_space().contains(partition),
+    let exists = |partition| {
+        layout.hash_space().contains(partition)
+            || layout.has_partition(partition)
+                && cx.view().catalog.is_in_pool(request.keyspace, partition)
     };
     let message = match cursor {
-        Some((assumed, partition)) if !exists(assumed, partition) => {
+        Some((_, partition)) if !exists(partition) => {
             let count = layout.hash_space().count();
             let message = format!("there is no partition {partition}: the cluster has {count}");
             return Err(RequestError::new(FailureKind::Invalid, message));

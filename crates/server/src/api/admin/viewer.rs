@@ -114,9 +114,6 @@ impl Reader {
         page: request::Scan,
         timeout: Duration,
     ) -> Result<KeyPage, AdminError> {
-        if matches!(placement, Placement::Single(only) if only != page.partition) {
-            return Ok(KeyPage { keys: Vec::new(), next: None });
-        }
         match self
             .call(RequestKind::Scan, kvorum_frontend::scan_in(placement, page), timeout)
             .await?

@@ -292,12 +292,15 @@ fn next_cursor(
     after: Option<Bytes>,
     partitions: u32,
 ) -> Option<v1::Cursor> {
-    if after.is_none() && matches!(placement, Placement::Single(_)) {
-        return None;
+    let mut partition = u32::from(partition.0);
+    // The only partition of `single` may be in a pool, and so above `partitions`.
+    if after.is_none() {
+        partition += 1;
+        if matches!(placement, Placement::Single(_)) || partition >= partitions {
+            return None;
+        }
     }
-    let partition = u32::from(partition.0) + u32::from(after.is_none());
-    let placement = placement.to_number();
-    (partition < partitions).then_some(v1::Cursor { partition, after, placement })
+    Some(v1::Cursor { partition, after, placement: placement.to_number() })
 }
 
 /// The versions that a reader sees, newest first.
@@ -326,5 +329,12 @@ mod tests {
         };
         assert!(is_valid(cursor.clone()));
         assert!(!is_valid(v1::Cursor { partition: 4, ..cursor }));
+    }
+
+    #[test]
+    fn a_scan_of_single_goes_on_in_a_pool() {
+        let only = PartitionId(11);
+        let cursor = next_cursor(Placement::Single(only), only, Some("k".into()), 8);
+        assert_eq!(cursor.map(|cursor| cursor.partition), Some(11));
     }
 }

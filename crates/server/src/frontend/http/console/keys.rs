@@ -51,10 +51,8 @@ pub(super) async fn page(
     let mut first = Cursor { placement, ..Cursor::default() };
     let partitions = layout_of(&viewer.admin().view())?.hash_space();
     let mut last_partition = u16::try_from(partitions.count() - 1).unwrap_or(u16::MAX);
-    if matches!(placement, Placement::Range(_) | Placement::Tag)
-        && let Some(partition) = placement.partition_of_range(partitions, &prefix, &[], None)
-    {
-        // A tag is in one partition. Pages of ranges go by key, so one cursor passes through all.
+    if let Some(partition) = placement.partition_of_range(partitions, &prefix, &[], None) {
+        // A group is in one partition. Pages of ranges go by key, so one cursor passes through all.
         first.partition = partition.0;
         last_partition = partition.0;
     }

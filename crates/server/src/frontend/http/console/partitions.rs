@@ -29,7 +29,7 @@ pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
     let node = admin.node_name();
     render(move || {
         let layout = report.as_ref().map(|report| &*report.layout);
-        let count = layout.map_or(0, |layout| layout.partition_count());
+        let count = layout.map_or(0, Layout::partition_count);
         let members = layout.map_or_default(Layout::members);
         let holders = layout.iter().flat_map(|it| it.all_partitions().map(|at| it.holders(at)));
         json!({
