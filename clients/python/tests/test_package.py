@@ -89,6 +89,20 @@ def test_a_client_uses_the_members_in_its_data_centre_that_may_get_its_token():
     assert route.in_order(4, for_leader=True)[0] is second
 
 
+def test_a_keyspace_with_its_own_replication_is_routed_to_its_pool():
+    topology = topology_pb2.Topology(
+        partitions=1,
+        nodes=[{"client": f"localhost:{port}", "up": True} for port in [1, 2, 3]],
+        rows=[{"nodes": [0]}],
+        pools={"ledger": 2},
+        pool_rows=[{"nodes": [1]}, {"nodes": [2]}],
+    )
+    nodes = kvorum.AsyncClient("localhost:1")._nodes
+    nodes.install(topology)
+    assert nodes.route("default", b"k").nodes[0].address.port == 1
+    assert nodes.route("ledger", b"k").nodes[0].address.port == 3
+
+
 def test_lateness_follows_the_examples_of_the_rust_rule():
     latency = Latency()
     for took in [0.003, 0.003, 0.9, 0.003]:

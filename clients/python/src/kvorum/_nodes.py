@@ -150,7 +150,7 @@ class Nodes:
             return
         everyone = list(dict.fromkeys([*self._endpoints, *members.values()]))
         routes = []
-        for row in topology.rows:
+        for row in [*topology.rows, *topology.pool_rows]:
             up = [index for index in row.nodes if index in members and topology.nodes[index].up]
             replicas = list(dict.fromkeys(members[index] for index in up))
             others = [node for node in everyone if node not in replicas]

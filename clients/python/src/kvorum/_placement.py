@@ -19,6 +19,7 @@ class Placements:
     def __init__(self, topology: topology_pb2.Topology) -> None:
         self._partitions = topology.partitions
         self._numbers = dict(topology.placements)
+        self._pools = dict(topology.pools)
         self._ranges = {
             name: (list(ranges.split_at), list(ranges.partitions))
             for name, ranges in topology.ranges.items()
@@ -29,6 +30,11 @@ class Placements:
         return keyspace in self._numbers
 
     def partition_of(self, keyspace: str, key: bytes) -> int:
+        """The partitions of a keyspace with its own replication follow the cluster's."""
+        first = self._pools.get(keyspace, 0) * self._partitions
+        return first + self._partition_in_pool(keyspace, key)
+
+    def _partition_in_pool(self, keyspace: str, key: bytes) -> int:
         number = self._numbers.get(keyspace, _KEY)
         if number == _KEY:
             token = int.from_bytes(blake3(_hashed_part(key)).digest(8))

@@ -3,6 +3,7 @@
 pub(crate) mod cache;
 pub(crate) mod conversion;
 pub(crate) mod ranges;
+pub(crate) mod replication;
 pub(crate) mod truncate;
 
 use core::time::Duration;
@@ -42,8 +43,11 @@ pub struct Keyspace {
     pub id: u32,
     /// How concurrent writes are resolved: `lww`, `causal` or `strong`. It never changes.
     pub mode: String,
-    /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`.
+    /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`. It is the cluster's, unless
+    /// the keyspace has a `pool`.
     pub replication: String,
+    /// The number of its [`Pool`](crate::Pool); 0 if it shares the cluster's partitions.
+    pub pool: u32,
     /// The default read consistency level (R); `None` means a majority.
     pub read: Option<Level>,
     /// The default write consistency level (W); `None` means a majority.
@@ -82,6 +86,12 @@ impl Keyspace {
     pub fn is_strong(&self) -> bool {
         self.mode == "strong"
     }
+
+    /// Whether the keyspace keeps its replication when the cluster's changes.
+    #[must_use]
+    pub fn has_own_replication(&self) -> bool {
+        self.pool != 0
+    }
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -99,13 +109,15 @@ impl Keyspace {
 #[must_use]
 pub struct NewKeyspace {
     keyspace: v1::Keyspace,
+    force: bool,
 }
 
 impl NewKeyspace {
     /// Starts with the keyspace's name: 1 to 64 letters, digits, `-`, `_` or `.`, starting with a
     /// letter or digit.
     pub fn new(name: impl Into<String>) -> NewKeyspace {
-        NewKeyspace { keyspace: v1::Keyspace { name: name.into(), ..v1::Keyspace::default() } }
+        let keyspace = v1::Keyspace { name: name.into(), ..v1::Keyspace::default() };
+        NewKeyspace { keyspace, force: false }
     }
 
     /// Sets the mode: `lww` (the default), `causal` or `strong`. A `strong` keyspace is
@@ -149,10 +161,17 @@ impl NewKeyspace {
         self
     }
 
-    /// Sets the replication factor per data centre: `3`, or `dc1=3,dc2=2`. Nodes of this version
-    /// reject any value other than the cluster's own.
+    /// Gives the keyspace its own replication: `5`, which counts for each data centre, or
+    /// `paris=3,rome=2`. With a value equal to the cluster's, it follows the cluster's instead.
     pub fn replication(mut self, replication: impl Into<String>) -> NewKeyspace {
         self.keyspace.replication = replication.into();
+        self
+    }
+
+    /// Sets whether a `strong` keyspace may have its own replication with fewer than three
+    /// replicas. It then stops whenever one of them restarts.
+    pub fn force_replication(mut self, force: bool) -> NewKeyspace {
+        self.force = force;
         self
     }
 
@@ -329,10 +348,11 @@ impl Admin<'_> {
     pub async fn create_keyspace(self, new: &NewKeyspace) -> Result<Keyspace, Error> {
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
             let keyspace = Some(new.keyspace.clone());
-            node.create_keyspace(v1::CreateKeyspaceRequest { keyspace, timeout_ms }).await
+            let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms, force: new.force };
+            node.create_keyspace(request).await
         };
         let created = Keyspace::from(self.client.change(call).await?);
-        if created.placement != Placement::Key {
+        if created.placement != Placement::Key || created.has_own_replication() {
             self.client.core().routes.request_refresh();
         }
         Ok(created)
@@ -406,6 +426,7 @@ impl From<v1::Keyspace> for Keyspace {
             id: keyspace.id,
             mode: keyspace.mode,
             replication: keyspace.replication,
+            pool: keyspace.pool,
             min_read: keyspace.min_read.max(1),
             min_write: keyspace.min_write.max(1),
             ttl: keyspace.ttl_ms.map(Duration::from_millis),

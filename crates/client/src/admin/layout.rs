@@ -1,6 +1,7 @@
 //! Inspecting and changing the layout: the placement of replicas on nodes.
 
 pub(crate) mod estimate;
+pub(crate) mod pools;
 pub(crate) mod rebalance;
 pub(crate) mod workload;
 
@@ -12,17 +13,19 @@ use kvorum_wire::v1::cluster_client::ClusterClient;
 use crate::admin::calls;
 use crate::admin::change::change;
 use crate::transport::channel::Channel;
-use crate::{Client, Error};
+use crate::{Client, Error, Pool};
 
 /// The placement of replicas on nodes, and the pending moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     /// The layout's version. Increases when replica placement changes.
     pub epoch: u64,
-    /// The number of partitions.
+    /// The number of partitions with the cluster's replication. Each pool has as many.
     pub partitions: u32,
-    /// The replication factor per data centre, in the syntax of `--replication`.
+    /// The cluster's replication factor per data centre, in the syntax of `--replication`.
     pub replication: String,
+    /// The keyspaces with their own replication. `nodes` and `moves` include their replicas.
+    pub pools: Vec<Pool>,
     /// The nodes that hold data or are about to, sorted by name.
     pub nodes: Vec<LayoutNode>,
     /// The moves that remain until rebalancing is complete.
@@ -333,6 +336,7 @@ impl From<v1::ShowLayoutResponse> for Layout {
             epoch: response.epoch,
             partitions: response.partitions,
             replication: response.replication,
+            pools: response.pools.into_iter().map(Pool::from_wire).collect(),
             nodes: response.nodes.into_iter().map(node).collect(),
             moves: response.moves.into_iter().map(one).collect(),
             bytes: response.bytes,

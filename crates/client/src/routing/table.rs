@@ -19,8 +19,11 @@ pub(crate) struct Table {
     placements: BTreeMap<String, Placement>,
     /// The keyspaces with placement `range`.
     ranges: BTreeMap<String, Ranges>,
+    /// The pool of each keyspace with its own replication.
+    pools: BTreeMap<String, u32>,
     pub(crate) nodes: Vec<Listed>,
-    /// Each partition's replicas, as indexes into `nodes`, in the order to try them.
+    /// The replicas of each partition of all pools, as indexes into `nodes`, in the order to try
+    /// them.
     rows: Vec<Box<[u32]>>,
     /// The same replicas in the order in which they are preferred as leaders.
     leaders: Vec<Box<[u32]>>,
@@ -84,15 +87,18 @@ impl Table {
                 row.into_boxed_slice()
             })
         };
-        let rows = topology.rows.iter().map(|it| row(it, true)).collect::<Option<_>>()?;
-        let leaders = topology.rows.iter().map(|it| row(it, false)).collect::<Option<_>>()?;
+        let all_rows = || topology.rows.iter().chain(&topology.pool_rows);
+        let rows = all_rows().map(|it| row(it, true)).collect::<Option<_>>()?;
+        let leaders = all_rows().map(|it| row(it, false)).collect::<Option<_>>()?;
         let placements = topology
             .placements
             .into_iter()
             .filter_map(|(name, number)| Some((name, Placement::from_number(number)?)))
             .collect();
         let ranges = topology.ranges.into_iter().collect();
-        Some(Table { epoch: topology.epoch, partitions, placements, ranges, nodes, rows, leaders })
+        let pools = topology.pools.into_iter().collect();
+        let epoch = topology.epoch;
+        Some(Table { epoch, partitions, placements, ranges, pools, nodes, rows, leaders })
     }
 
     /// Whether the keyspace has a placement other than `key`.
@@ -100,7 +106,18 @@ impl Table {
         self.placements.contains_key(keyspace)
     }
 
+    /// The partition whose replicas should get a request. The topology and the cursors of scans
+    /// count partitions within the keyspace's pool, but other cursors name them already.
     pub(crate) fn partition_of(&self, keyspace: &str, target: Target<'_>) -> Option<u32> {
+        let partition = self.partition_in_pool(keyspace, target)?;
+        let count = self.partitions.count();
+        match self.pools.get(keyspace) {
+            Some(pool) if partition < count => pool.checked_mul(count)?.checked_add(partition),
+            _ => Some(partition),
+        }
+    }
+
+    fn partition_in_pool(&self, keyspace: &str, target: Target<'_>) -> Option<u32> {
         let placement = self.placements.get(keyspace).copied().unwrap_or_default();
         if let Placement::Range(_) = placement {
             return partition_in_ranges(self.ranges.get(keyspace)?, target);
@@ -237,6 +254,22 @@ mod tests {
         assert_eq!(table.partition_of("tag", Target::Range(&range)), Some(1));
         assert_eq!(table.partition_of("key", Target::Range(&range)), None);
         assert_eq!(table.partition_of("single", Target::Partition(0)), Some(1));
+    }
+
+    #[tokio::test]
+    async fn a_keyspace_with_a_pool_is_routed_to_the_replicas_of_that_pool() {
+        let mut topology = topology();
+        topology.pools = [("tag".to_owned(), 1), ("single".to_owned(), 2)].into();
+        topology.pool_rows = [0, 0, 1, 2].map(|node| TopologyRow { nodes: vec![node] }).into();
+        let table = table(topology, None).unwrap();
+        assert_eq!(table.partition_of("tag", Target::Key(b"{foo}")), Some(3));
+        for cursor in [1, 3] {
+            assert_eq!(table.partition_of("tag", Target::Partition(cursor)), Some(3));
+        }
+        assert_eq!(table.partition_of("single", Target::Leader(b"a")), Some(5));
+        assert_eq!(table.partition_of("key", Target::Partition(1)), Some(1));
+        assert_eq!(replicas(&table, 3), ["a:1"]);
+        assert_eq!(replicas(&table, 5), ["c:1"]);
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ckvorum/python/topology.proto\x12\rkvorum.python\"\xd8\x02\n\x08Topology\x12\x12\n\npartitions\x18\x02 \x01(\r\x12$\n\x05nodes\x18\x03 \x03(\x0b\x32\x15.kvorum.python.Member\x12\'\n\x04rows\x18\x04 \x03(\x0b\x32\x19.kvorum.python.ReplicaSet\x12;\n\nplacements\x18\x05 \x03(\x0b\x32\'.kvorum.python.Topology.PlacementsEntry\x12\x33\n\x06ranges\x18\x06 \x03(\x0b\x32#.kvorum.python.Topology.RangesEntry\x1a\x31\n\x0fPlacementsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\x1a\x44\n\x0bRangesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12$\n\x05value\x18\x02 \x01(\x0b\x32\x15.kvorum.python.Ranges:\x02\x38\x01\"0\n\x06Member\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12\n\n\x02\x64\x63\x18\x03 \x01(\t\x12\n\n\x02up\x18\x04 \x01(\x08\"\x1b\n\nReplicaSet\x12\r\n\x05nodes\x18\x01 \x03(\r\".\n\x06Ranges\x12\x10\n\x08split_at\x18\x01 \x03(\x0c\x12\x12\n\npartitions\x18\x02 \x03(\rb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ckvorum/python/topology.proto\x12\rkvorum.python\"\xe7\x03\n\x08Topology\x12\x12\n\npartitions\x18\x02 \x01(\r\x12$\n\x05nodes\x18\x03 \x03(\x0b\x32\x15.kvorum.python.Member\x12\'\n\x04rows\x18\x04 \x03(\x0b\x32\x19.kvorum.python.ReplicaSet\x12;\n\nplacements\x18\x05 \x03(\x0b\x32\'.kvorum.python.Topology.PlacementsEntry\x12\x33\n\x06ranges\x18\x06 \x03(\x0b\x32#.kvorum.python.Topology.RangesEntry\x12\x31\n\x05pools\x18\x07 \x03(\x0b\x32\".kvorum.python.Topology.PoolsEntry\x12,\n\tpool_rows\x18\x08 \x03(\x0b\x32\x19.kvorum.python.ReplicaSet\x1a\x31\n\x0fPlacementsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\x1a\x44\n\x0bRangesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12$\n\x05value\x18\x02 \x01(\x0b\x32\x15.kvorum.python.Ranges:\x02\x38\x01\x1a,\n\nPoolsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"0\n\x06Member\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12\n\n\x02\x64\x63\x18\x03 \x01(\t\x12\n\n\x02up\x18\x04 \x01(\x08\"\x1b\n\nReplicaSet\x12\r\n\x05nodes\x18\x01 \x03(\r\".\n\x06Ranges\x12\x10\n\x08split_at\x18\x01 \x03(\x0c\x12\x12\n\npartitions\x18\x02 \x03(\rb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,16 +35,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TOPOLOGY_PLACEMENTSENTRY']._serialized_options = b'8\001'
   _globals['_TOPOLOGY_RANGESENTRY']._loaded_options = None
   _globals['_TOPOLOGY_RANGESENTRY']._serialized_options = b'8\001'
+  _globals['_TOPOLOGY_POOLSENTRY']._loaded_options = None
+  _globals['_TOPOLOGY_POOLSENTRY']._serialized_options = b'8\001'
   _globals['_TOPOLOGY']._serialized_start=48
-  _globals['_TOPOLOGY']._serialized_end=392
-  _globals['_TOPOLOGY_PLACEMENTSENTRY']._serialized_start=273
-  _globals['_TOPOLOGY_PLACEMENTSENTRY']._serialized_end=322
-  _globals['_TOPOLOGY_RANGESENTRY']._serialized_start=324
-  _globals['_TOPOLOGY_RANGESENTRY']._serialized_end=392
-  _globals['_MEMBER']._serialized_start=394
-  _globals['_MEMBER']._serialized_end=442
-  _globals['_REPLICASET']._serialized_start=444
-  _globals['_REPLICASET']._serialized_end=471
-  _globals['_RANGES']._serialized_start=473
-  _globals['_RANGES']._serialized_end=519
+  _globals['_TOPOLOGY']._serialized_end=535
+  _globals['_TOPOLOGY_PLACEMENTSENTRY']._serialized_start=370
+  _globals['_TOPOLOGY_PLACEMENTSENTRY']._serialized_end=419
+  _globals['_TOPOLOGY_RANGESENTRY']._serialized_start=421
+  _globals['_TOPOLOGY_RANGESENTRY']._serialized_end=489
+  _globals['_TOPOLOGY_POOLSENTRY']._serialized_start=491
+  _globals['_TOPOLOGY_POOLSENTRY']._serialized_end=535
+  _globals['_MEMBER']._serialized_start=537
+  _globals['_MEMBER']._serialized_end=585
+  _globals['_REPLICASET']._serialized_start=587
+  _globals['_REPLICASET']._serialized_end=614
+  _globals['_RANGES']._serialized_start=616
+  _globals['_RANGES']._serialized_end=662
 # @@protoc_insertion_point(module_scope)

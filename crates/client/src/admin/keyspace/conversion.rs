@@ -13,9 +13,9 @@ use crate::admin::{calls, change};
 use crate::transport::channel::Channel;
 use crate::{Admin, Error, Keyspace};
 
-const POLL_PERIOD: Duration = Duration::from_millis(200);
+pub(super) const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long a wait continues without an answer: enough for a node to restart.
-const MAX_OUTAGE: Duration = Duration::from_secs(60);
+pub(super) const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
 /// The result of planning, starting or aborting a conversion.
 #[derive(Debug, Clone, PartialEq, Eq)]
