@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvorum_client::{HotKey, Hotspot, Layout, Problem, Status};
 
 use crate::departures::Departures;
-use crate::plan::Plan;
+use crate::plan::{Plan, check_pools};
 use crate::policy::{History, dead_nodes, is_serving, next_to_leave};
 use crate::{Decision, Policy};
 
@@ -73,8 +73,12 @@ impl Autoscaler {
     /// Takes the layout that the cluster of `status` plans without the node `name`, or the reason
     /// why it plans none.
     pub fn observe_plan(&mut self, status: &Status, name: &str, planned: Result<Layout, String>) {
-        let replicas = planned
-            .map(|layout| layout.nodes.into_iter().map(|node| (node.name, node.wanted)).collect());
+        let replicas = planned.and_then(|layout| {
+            if let Some(leaver) = status.members.iter().find(|member| member.name == name) {
+                check_pools(&layout, &leaver.dc)?;
+            }
+            Ok(layout.nodes.into_iter().map(|node| (node.name, node.wanted)).collect())
+        });
         self.history.plan = Some(Plan { leaver: name.to_owned(), epoch: status.epoch, replicas });
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_client::Member;
+use kvorum_client::{Layout, Member};
 
 /// What the cluster would do if one node left.
 #[derive(Debug)]
@@ -14,6 +14,25 @@ pub(crate) struct Plan {
     pub(crate) epoch: u64,
     /// By name, the number of replicas that each node would hold; or why there is no such layout.
     pub(crate) replicas: Result<BTreeMap<String, u32>, String>,
+}
+
+/// Refuses a layout in which the data centre `dc` has too few nodes for a keyspace with its
+/// own replication. The cluster itself lets an operator give up the last node of a data centre.
+pub(crate) fn check_pools(planned: &Layout, dc: &str) -> Result<(), String> {
+    for pool in &planned.pools {
+        let replicas = planned.replicas_by_centre(&pool.replication);
+        if replicas.get(dc).copied().unwrap_or(0) < pool.factor(dc) {
+            let owner = match &pool.keyspace {
+                Some(name) => format!("keyspace `{name}`"),
+                None => "a hidden keyspace".to_owned(),
+            };
+            return Err(format!(
+                "data centre {dc} would have too few nodes for {owner}, which has replication {}",
+                pool.replication
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// One node's part in a [`Plan`].
@@ -51,5 +70,44 @@ impl<'a> Forecast<'a> {
         let inherited = self.leaver.load.operations.saturating_mul(gained.into())
             / u64::from(self.leaver.partitions.max(1));
         self.scale(own).max(own.saturating_add(inherited))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_client::{LayoutNode, Pool};
+
+    use super::*;
+
+    #[test]
+    fn a_data_centre_keeps_the_nodes_that_a_pool_needs() {
+        let node = |name: &str, dc: &str, wanted| LayoutNode {
+            name: name.into(),
+            id: name.into(),
+            dc: dc.into(),
+            rack: "rack1".into(),
+            weight: wanted,
+            state: "up".into(),
+            partitions: 1,
+            wanted,
+        };
+        let check_without_n3 = |replication: &str| {
+            let mut pool = Pool::default();
+            pool.replication = replication.into();
+            let planned = Layout {
+                epoch: 2,
+                partitions: 1,
+                replication: "paris=2".into(),
+                pools: vec![pool],
+                nodes: vec![node("n1", "paris", 1), node("n2", "paris", 1), node("n3", "rome", 0)],
+                moves: Vec::new(),
+                bytes: 0,
+                warnings: Vec::new(),
+                answered_by: "n1".into(),
+            };
+            check_pools(&planned, "rome")
+        };
+        assert_eq!(check_without_n3("paris=3"), Ok(()));
+        assert!(check_without_n3("paris=2,rome=1").unwrap_err().contains("centre rome"));
     }
 }
