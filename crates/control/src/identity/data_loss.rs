@@ -16,7 +16,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvorum_cluster::{ChangeId, Cluster, Layout, PullProgress, SAFE_DEFAULTS_PROTOCOL};
+use kvorum_cluster::{ChangeId, Cluster, Layout, PoolId, PullProgress, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_gossip::State;
 use kvorum_record::{NodeId, RowVersion, ShardIndex};
 use kvorum_ring::PartitionId;
@@ -139,7 +139,11 @@ impl DataLoss {
         let had: BTreeSet<PartitionId> = before.whole(topo.me).collect();
         let is_there = |partition: &PartitionId| {
             let row = before.row(*partition).since;
-            had.contains(partition) || reported.contains(&(*partition, row))
+            had.contains(partition)
+                || reported.contains(&(*partition, row))
+                || topo.current().is_some_and(|current| {
+                    starts_empty(next_layout.pool_of(*partition), current, after)
+                })
         };
         let is_missing_data = next_layout.whole(topo.me).any(|partition| !is_there(&partition));
         if is_missing_data {
@@ -344,6 +348,16 @@ impl DataLoss {
 /// The partitions whose streaming by `node` can be recorded. A lost one waits for an operator.
 fn completable(layout: &Layout, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> {
     layout.to_fill(node).filter(move |(partition, _)| !layout.is_lost(*partition))
+}
+
+/// Whether a pool is free in `after`, or has got its keyspace since `before`. Its replicas are then
+/// assigned without streaming, because there is no earlier data that they could lack.
+fn starts_empty(pool: PoolId, before: &Cluster, after: &Cluster) -> bool {
+    let owner_in = |state: &Cluster| {
+        let owner = state.layout.as_ref()?.pools().owner(pool)?;
+        Some(state.catalog.by_name(&owner.keyspace)?.id)
+    };
+    pool != PoolId::SHARED && (owner_in(after).is_none() || owner_in(after) != owner_in(before))
 }
 
 fn announce_recovery(why: &str, members: &mut Membership, cx: &mut Context) {
