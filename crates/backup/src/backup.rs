@@ -102,7 +102,15 @@ impl Backup {
         self.users.as_deref()
     }
 
-    /// The keys of a partition of the cluster that was backed up; none if the keyspace is unknown.
+    /// The partitions in which a keyspace has keys, in ascending order. They can exceed
+    /// [`BackupInfo::partitions`] if the keyspace has its own replication.
+    #[must_use]
+    pub fn partitions(&self, keyspace: &str) -> Vec<u32> {
+        let keyspace = self.manifest.keyspaces.iter().find(|it| it.name == keyspace);
+        keyspace.map_or_default(|keyspace| keyspace.partitions.keys().copied().collect())
+    }
+
+    /// The keys in one of those [partitions](Self::partitions); none if the keyspace is unknown.
     #[must_use]
     pub fn entries(&self, keyspace: &str, partition: u32) -> Entries {
         let keyspace = self.manifest.keyspaces.iter().find(|it| it.name == keyspace);

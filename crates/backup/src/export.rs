@@ -105,8 +105,9 @@ impl<F: FnMut(Progress)> Export<'_, F> {
                 self.add_paged(&value).await?;
             }
         }
-        let partitions = backup.info().partitions;
-        for partition in 0..partitions {
+        let partitions = backup.partitions(&self.keyspace.name);
+        let count = partitions.len() as f64;
+        for (finished, partition) in (0_u32..).zip(partitions) {
             let mut entries = backup.entries(&self.keyspace.name, partition);
             while let Some(entry) = entries.next().await? {
                 if entry.value_type.is_root() {
@@ -119,10 +120,10 @@ impl<F: FnMut(Progress)> Export<'_, F> {
                 }
                 if self.lines.len() >= CHUNK_BYTES {
                     self.flush().await?;
-                    self.report(f64::from(partition) / f64::from(partitions));
+                    self.report(f64::from(finished) / count);
                 }
             }
-            self.report(f64::from(partition + 1) / f64::from(partitions));
+            self.report(f64::from(finished + 1) / count);
         }
         self.flush().await?;
         self.writer.finish().map_err(ExportError::Write)?;

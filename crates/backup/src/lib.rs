@@ -37,7 +37,7 @@ pub use prune::{PruneOptions, Pruned};
 pub use repository::{Listing, Repository, Selector, Unfinished};
 pub use restore::{
     KeyChange, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
-    RestoreOptions, Restored, SettingDifference,
+    RestoreOptions, RestoreReplication, Restored, SettingDifference,
 };
 pub use storage::{
     Credentials, Location, Object, Storage, StorageError, StorageErrorKind, StorageOptions,

@@ -1,5 +1,6 @@
 //! The partitions that a keyspace uses, and how a manifest stores its placement.
 
+use kvorum_client::Cursor;
 use kvorum_ring::Placement;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serializer};
@@ -13,6 +14,12 @@ pub(crate) fn count(placement: Placement, partitions: u32) -> u32 {
 /// The number of one of those partitions, given an index below [`count`].
 pub(crate) fn nth(placement: Placement, index: u32) -> u32 {
     placement.first_partition().map_or(index, |first| first.0.into())
+}
+
+/// Whether `next` continues the partition of a scan that has read a page of `previous`. The only
+/// partition of a `single` or `range` keyspace gets another number when its replication changes.
+pub(crate) fn continues(placement: Placement, previous: u32, next: &Cursor) -> bool {
+    next.partition == previous || placement.first_partition().is_some() && next.after.is_some()
 }
 
 pub(crate) fn is_key(placement: &Placement) -> bool {

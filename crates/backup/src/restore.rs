@@ -12,6 +12,7 @@ mod join;
 mod listed;
 mod paged;
 mod plan;
+mod replicas;
 mod rights;
 mod run;
 mod select;
@@ -33,6 +34,8 @@ use crate::{Backup, KeyspaceInfo};
 pub use error::RestoreError;
 use floor::Floor;
 use job::Job;
+use replicas::OwnReplication;
+pub use replicas::RestoreReplication;
 use settings::Settings;
 
 /// What to restore, and how to treat existing data.
@@ -60,8 +63,12 @@ pub struct RestoreOptions {
     pub revive_expired: Option<Duration>,
     /// Restores the newest siblings of a key that has more than can be written. By default such a
     /// key is [skipped](RestoreCounts::skipped). Also restores into a keyspace with
-    /// [weaker guarantees](RestoreError::WeakerGuarantees).
+    /// [weaker guarantees](RestoreError::WeakerGuarantees), and lets `replication` give a strong
+    /// keyspace fewer than three replicas.
     pub accept_loss: bool,
+    /// Replaces the replication of `keyspace`, or else of all keyspaces that have their own in the
+    /// backup. An existing keyspace keeps its replication, but must stay within these data centres.
+    pub replication: Option<RestoreReplication>,
 }
 
 /// How a restore treats the keys that the target already has.
@@ -117,6 +124,8 @@ struct Step {
     current: Option<Settings>,
     /// Its settings after the restore.
     settings: Settings,
+    /// The replication with which a missing target is created, unless that is the cluster's.
+    replication: Option<OwnReplication>,
     /// Whether the target had no key in the restored range.
     is_empty: bool,
     /// The version floor to give it, if it needs one.

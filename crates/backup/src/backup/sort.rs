@@ -30,7 +30,7 @@ impl Backup {
         let mut input = Spill::new(Storage::temporary()?, &self.repository, self.info.id);
         let mut rows = Vec::new();
         let mut bytes = 0;
-        for number in 0..self.info.partitions {
+        for number in self.partitions(keyspace) {
             let mut source = self.entries(keyspace, number).0;
             source.advance_to_live().await?;
             while let Some(mut entry) = source.entry().cloned() {

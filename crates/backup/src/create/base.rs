@@ -11,7 +11,7 @@ use super::Warning;
 use super::cluster::Described;
 use crate::format::manifest::{Checkpoint, Manifest, Partition};
 use crate::repository::inventory::{Inventory, MAX_ATTEMPTS};
-use crate::{BackupId, Error, Repository};
+use crate::{BackupId, Error, Repository, placement};
 
 /// A backup that has its marker and its first checkpoint.
 #[derive(Debug)]
@@ -139,6 +139,11 @@ fn first_manifest(id: BackupId, cluster: &Described, base: Option<Manifest>) -> 
             keyspace.highest_version = keyspace.highest_version.max(earlier.highest_version);
             if keyspace.placement == earlier.placement {
                 keyspace.partitions = earlier.partitions;
+            } else if keyspace.placement.name() == earlier.placement.name() {
+                // A change of its replication has given its only partition another number.
+                let number = placement::nth(keyspace.placement, 0);
+                let only = earlier.partitions.into_values().next();
+                keyspace.partitions.extend(only.map(|partition| (number, partition)));
             }
         }
     }

@@ -69,7 +69,8 @@ pub(super) trait Source {
         watch: &mut Option<Self::Watch>,
     ) -> Result<Changes<Self::Position>, Error>;
 
-    /// Whether a keyspace has changed between `single` and `range` since its attempt began.
+    /// Whether a keyspace has changed between `single` and `range`, or has moved to its own pool,
+    /// since its attempt began.
     async fn is_converted(&self, keyspace: u32) -> bool;
 
     /// The names of the keyspaces by id, if the cluster state is newer than at the start.
@@ -284,7 +285,7 @@ impl Cluster {
             rows: rows.collect(),
             next: page
                 .next
-                .filter(|next| next.partition == cursor.partition)
+                .filter(|next| placement::continues(placement, cursor.partition, next))
                 .and_then(|next| next.after),
             snapshot: page.snapshot,
         })

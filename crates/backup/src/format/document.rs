@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(read(&keyed(1), &plain), Err(Unreadable::NotEncrypted));
         assert_eq!(read(&keyed(2), &encrypted), Err(Unreadable::WrongKey));
         assert_eq!(read(&Seal::new(None), &encrypted), Err(Unreadable::KeyNeeded));
-        assert_eq!(read(&keyed(1), &header(4, [0; 8])), Err(Unreadable::NewerFormat(4)));
+        assert_eq!(read(&keyed(1), &header(5, [0; 8])), Err(Unreadable::NewerFormat(5)));
         for at in 0..encrypted.len() {
             let mut flipped = encrypted.clone();
             flipped[at] ^= 4;

@@ -38,6 +38,8 @@ pub struct KeyspaceInfo {
     pub split_size_bytes: Option<u64>,
     /// The replication factor per data centre.
     pub replication: String,
+    /// Whether that replication is the keyspace's own, and not the cluster's.
+    pub has_own_replication: bool,
     /// The default read consistency level.
     pub read: Option<Level>,
     /// The default write consistency level.
@@ -87,6 +89,9 @@ pub(crate) struct Keyspace {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) split_size_bytes: Option<u64>,
     pub(crate) replication: String,
+    /// Older versions would ignore it, and restore the keys to any data centre.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_own_replication: bool,
     pub(crate) read: Option<String>,
     pub(crate) write: Option<String>,
     pub(crate) min_read: u32,
@@ -112,7 +117,8 @@ pub(crate) struct Keyspace {
     pub(crate) is_protected: bool,
     /// In a strong keyspace, the highest version that is known to have been issued.
     pub(crate) highest_version: u64,
-    /// The partitions that have keys.
+    /// The partitions that have keys. With its own replication, the number of the only partition
+    /// of a `single` or `range` keyspace is above the cluster's count.
     pub(crate) partitions: BTreeMap<u32, Partition>,
 }
 
@@ -122,6 +128,7 @@ impl Keyspace {
         let automatic = keyspace.ranges.iter().filter(|range| range.is_automatic);
         Keyspace {
             automatic_boundaries: automatic.map(|range| range.from.clone()).collect(),
+            has_own_replication: keyspace.has_own_replication(),
             name: keyspace.name,
             id: keyspace.id,
             mode: keyspace.mode,
@@ -158,7 +165,9 @@ impl Keyspace {
     /// The oldest format whose readers ignore none of the keyspace's values and settings.
     /// `max_value_bytes` does not count, since every new Redis database has it.
     pub(super) fn format(&self) -> u16 {
-        if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty())
+        if self.has_own_replication {
+            4
+        } else if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty())
             || matches!(self.placement, Placement::Range(_))
             || self.max_size_bytes > Some(0)
             || self.partitions.values().any(|partition| partition.live.string_roots > 0)
@@ -200,6 +209,7 @@ impl KeyspaceInfo {
             automatic_boundaries: keyspace.automatic_boundaries.clone(),
             split_size_bytes: keyspace.split_size_bytes,
             replication: keyspace.replication.clone(),
+            has_own_replication: keyspace.has_own_replication,
             read: level(&keyspace.read),
             write: level(&keyspace.write),
             min_read: keyspace.min_read,

@@ -95,6 +95,35 @@ pub enum RestoreError {
         /// The difference, and its consequence.
         loss: String,
     },
+    /// The cluster cannot give a new keyspace its own replication. Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` cannot be created: {why}; nothing was written. Choose other \
+         replicas with --replication, such as `--replication cluster`"
+    )]
+    #[non_exhaustive]
+    Replication {
+        /// The target keyspace.
+        keyspace: String,
+        /// What the cluster lacks.
+        why: String,
+    },
+    /// An existing keyspace stores data in a data centre that the backup's replication leaves out.
+    /// Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` can store data in data centre {centre}, which replication \
+         {replication} leaves out; nothing was written. Run `kvctl keyspace alter {keyspace} \
+         --replication {replication}` first, restore into a new keyspace with --into, or allow \
+         all data centres with `--replication cluster`"
+    )]
+    #[non_exhaustive]
+    OtherCentre {
+        /// The target keyspace.
+        keyspace: String,
+        /// The replication in the backup, or its replacement.
+        replication: String,
+        /// One such data centre.
+        centre: String,
+    },
     /// The user lacks a right that the restore needs. Nothing was written.
     #[error(
         "user `{user}` may not {action} keyspace `{keyspace}`; nothing was written. Run \

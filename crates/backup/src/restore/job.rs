@@ -147,7 +147,9 @@ impl Job {
         })?;
         let Some(mut page) = page else { return Ok((Vec::new(), None)) };
         page.rows.retain(|it| !it.row.versions.is_empty());
-        Ok((page.rows, page.next.filter(|next| next.partition == partition)))
+        let continues =
+            |next: &Cursor| placement::continues(self.target_placement, partition, next);
+        Ok((page.rows, page.next.filter(continues)))
     }
 
     /// The start of the target's partition that has the key.

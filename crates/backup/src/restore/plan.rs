@@ -10,6 +10,7 @@ use super::floor::Floor;
 use super::guarantees::Guarantees;
 use super::job::Job;
 use super::listed::ListedKeys;
+use super::replicas::OwnReplication;
 use super::rights::Caller;
 use super::select::select;
 use super::settings::{Settings, at_least_quorum};
@@ -111,11 +112,14 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
     ) -> Result<(Step, KeyspaceRestore), RestoreError> {
         let name = self.options.into.as_ref().unwrap_or(&source.name);
         self.caller.check_write(name)?;
+        let replication = OwnReplication::of(source, self.options)?;
+        let replicas = self.check_replicas(source, name, replication.as_ref())?;
         let existing = self.existing.iter().find(|it| it.name == *name);
         let current = existing.map(Settings::of_target);
         let mode = existing.map_or(&source.mode, |it| &it.mode).clone();
         let placement = existing.map_or(source.placement, |target| target.placement);
-        let job = self.job(source, name, &mode, placement, &current.clone().unwrap_or_default())?;
+        let settings = current.clone().unwrap_or_default();
+        let job = self.job(source, name, &mode, placement, &settings, &replicas)?;
         // The versions of the very keyspace that was backed up rise anyway.
         let is_source = self.is_source_cluster() && existing.is_some_and(|it| it.id == source.id);
         let floor = (job.is_strong() && !is_source).then(|| Floor::of(self.backup.info()));
@@ -142,7 +146,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         {
             saved = saved.for_existing_strong(current);
         }
-        let wanted = saved.adapted(current.as_ref(), survey.pair_bytes, &self.outline.replicas);
+        let wanted = saved.adapted(current.as_ref(), survey.pair_bytes, &replicas);
         let may_alter = job.prefix.is_empty()
             && job.listed.is_none()
             && match job.mode {
@@ -164,7 +168,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             (KeyspaceAction::Keep, None) => {}
         }
         if settings == wanted {
-            self.warnings.extend(wanted.adaptation_warnings(&saved, name, &self.outline.replicas));
+            self.warnings.extend(wanted.adaptation_warnings(&saved, name, &replicas));
         }
         let report = KeyspaceRestore {
             source: source.name.clone(),
@@ -176,11 +180,32 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             skipped_keys: survey.skipped_keys,
         };
         let job = Arc::new(Job {
-            read: at_least_quorum(settings.read, &self.outline.replicas),
-            write: at_least_quorum(settings.write, &self.outline.replicas),
+            read: at_least_quorum(settings.read, &replicas),
+            write: at_least_quorum(settings.write, &replicas),
             ..Job::clone(&job)
         });
-        Ok((Step { job, source: source.clone(), current, settings, is_empty, floor }, report))
+        let source = source.clone();
+        Ok((Step { job, source, current, settings, replication, is_empty, floor }, report))
+    }
+
+    /// Checks where the target `name` stores its keys, and returns its replicas by data centre.
+    fn check_replicas(
+        &mut self,
+        source: &KeyspaceInfo,
+        name: &str,
+        replication: Option<&OwnReplication>,
+    ) -> Result<Vec<u32>, RestoreError> {
+        let centres = &self.outline.centres;
+        let Some(existing) = self.existing.iter().find(|keyspace| keyspace.name == name) else {
+            return match replication {
+                Some(own) => own.check_new(name, source.mode == "strong", centres),
+                None => Ok(self.outline.replicas.clone()),
+            };
+        };
+        if let Some(own) = replication {
+            self.warnings.extend(own.check_existing(existing, centres)?);
+        }
+        Ok(self.outline.replicas_of(existing).to_vec())
     }
 
     fn is_source_cluster(&self) -> bool {
@@ -194,10 +219,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         keyspace_mode: &str,
         target_placement: Placement,
         settings: &Settings,
+        replicas: &[u32],
     ) -> Result<Arc<Job>, RestoreError> {
-        let Outline { partitions, replicas, .. } = &self.outline;
         let sources = placement::count(source.placement, self.backup.info().partitions);
-        let targets = placement::count(target_placement, *partitions);
+        let targets = placement::count(target_placement, self.outline.partitions);
         let target_partitions = Partitions::new(targets).map_err(|_| RestoreError::NoLayout)?;
         let listed = self.options.keys.as_ref().map(|keys| {
             let keys = keys.iter().filter(|key| key.starts_with(&self.options.prefix)).cloned();

@@ -77,7 +77,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         let mut warnings = Vec::new();
         let mut jobs = Vec::new();
         for step in steps {
-            let target_placement = step.define_keyspace().await?;
+            let target_placement = step.define_keyspace(&mut warnings).await?;
             jobs.push(Arc::new(Job { target_placement, ..Job::clone(&step.job) }));
             step.raise_version_floor().await?;
         }
@@ -166,7 +166,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
 impl Step {
     /// Creates or alters the keyspace. Both are idempotent. Returns its placement, because the
     /// cluster chooses the partition of a new `single` or `range` keyspace.
-    async fn define_keyspace(&self) -> Result<Placement, RestoreError> {
+    async fn define_keyspace(&self, warnings: &mut Vec<String>) -> Result<Placement, RestoreError> {
         let (client, name) = (&self.job.client, self.job.target());
         let planned = self.job.target_placement;
         let (verb, result) = match &self.current {
@@ -176,12 +176,27 @@ impl Step {
                 ("alter", retrying(|| client.admin().alter_keyspace(name, &alteration)).await)
             }
             None => {
-                let new = self.settings.creation(name, &self.source);
+                let mut new = self.settings.creation(name, &self.source);
+                if let Some(own) = &self.replication {
+                    // The plan has checked the number of replicas.
+                    new = new.replication(own.factors.to_string()).force_replication(true);
+                }
                 ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };
         let failed = |error| RestoreError::cluster(format!("{verb} keyspace `{name}`"), error);
         let defined = result.map_err(failed)?;
+        if let Some(own) = &self.replication
+            && self.current.is_none()
+            && !defined.has_own_replication()
+        {
+            warnings.push(format!(
+                "keyspace `{name}` has the cluster's replication, so it follows `kvctl layout \
+                 replicate`; to keep its replicas, run `kvctl keyspace alter {name} --replication \
+                 {}`",
+                own.factors
+            ));
+        }
         let actual = defined.placement;
         // The job's partitions suit only the planned kind, even after a conversion.
         Ok(if actual.name() == planned.name() { actual } else { planned })
