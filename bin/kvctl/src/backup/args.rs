@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Arg, Subcommand, ValueEnum};
-use kvorum_backup::{BackupId, MAX_PARALLEL};
+use kvorum_backup::{BackupId, MAX_PARALLEL, RestoreReplication};
 use kvorum_cli::duration;
 use kvorum_client::Level;
 use kvorum_inspect::internal::backup::time;
@@ -235,6 +235,10 @@ unless -k is given. Missing keyspaces are created with their settings. Without
 of the same restore wrote. Pause scheduled backups first. After a failure or
 Ctrl-C, repeat the command with --backup ID, so that it uses the same backup.
 
+A keyspace with its own replication is created with that, and is not restored to
+other data centres, unless --replication allows them. An existing keyspace keeps
+its replication.
+
 An existing keyspace keeps its mode and placement. If they guarantee less than
 the backup's, the restore needs --accept-loss. For another placement, keys may
 be sorted on disk: TMPDIR needs room for twice their size.
@@ -263,9 +267,14 @@ pub(crate) struct RestoreArgs {
     /// Also restore the values that have expired since the backup, with this TTL, such as 1d
     #[arg(long, value_name = "TTL", value_parser = duration::parse_positive)]
     pub(crate) revive_expired: Option<Duration>,
-    /// Accept a weaker mode or placement, and only the newest siblings of a key that has too many
+    /// Accept a weaker mode or placement, a strong keyspace with fewer than three replicas, and
+    /// only the newest siblings of a key that has too many
     #[arg(long)]
     pub(crate) accept_loss: bool,
+    /// Use N, DC=N,... or `cluster` for the keyspace of -k, or else for all that have their own
+    /// replication [default: the backup's]
+    #[arg(long, value_name = "VALUE")]
+    pub(crate) replication: Option<RestoreReplication>,
     /// Also restore the users with their rights and tokens, and the need for tokens and TLS
     #[arg(long)]
     pub(crate) users: bool,

@@ -105,6 +105,7 @@ fn options(args: &RestoreArgs) -> Result<RestoreOptions, Failure> {
     options.users = args.users;
     options.revive_expired = args.revive_expired;
     options.accept_loss = args.accept_loss;
+    options.replication.clone_from(&args.replication);
     options.rate = args.rate.and_then(|Rate(limit)| limit);
     options.keys = args.keys.as_deref().map(read_keys).transpose()?;
     options.lists_changes = args.dry_run;

@@ -2,14 +2,18 @@
 
 mod args;
 mod convert;
+mod phases;
 mod ranges;
+mod replicate;
 
 use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Keyspace, Keyspaces};
+use kvorum_inspect::internal::keyspace::replication::shared_note;
 use kvorum_inspect::internal::keyspace::{failure, lines, table, truncated};
 
+use self::args::{AlterArgs, CreateArgs};
 use crate::KVCTL;
-use crate::cluster::centres::fetch_majority_warning;
+use crate::cluster::centres::warn_of_majority;
 use crate::output::{ask, print, print_json, quoted};
 use crate::target::Target;
 
@@ -17,17 +21,7 @@ pub(crate) use args::KeyspaceCommand;
 
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
     match command {
-        KeyspaceCommand::Create(create) => {
-            let name = create.name.clone();
-            let made = target.client.admin().create_keyspace(&create.into_keyspace()).await;
-            let made = made.map_err(|error| failure("create", &name, &error))?;
-            if made.mode == "strong"
-                && let Some(warning) = fetch_majority_warning(target).await
-            {
-                KVCTL.complain(&format!("warning: {warning}"));
-            }
-            print_one(target, made)
-        }
+        KeyspaceCommand::Create(args) => create(target, args).await,
         KeyspaceCommand::List { names } => {
             let all = list(target).await?;
             // The keyspace `default` always exists.
@@ -64,21 +58,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::Merge(args) => ranges::merge(target, args).await,
         KeyspaceCommand::Cancel { name, key } => ranges::cancel(target, &name, key).await,
         KeyspaceCommand::Unpin { name, keys, .. } => ranges::unpin(target, &name, keys).await,
-        KeyspaceCommand::Alter(alter) => {
-            let is_sloppy = alter.settings.sloppy;
-            let altered = target
-                .client
-                .admin()
-                .alter_keyspace(&alter.name, &alter.settings.into_alteration())
-                .await;
-            let altered = altered.map_err(|error| failure("alter", &alter.name, &error))?;
-            if is_sloppy && altered.consistency.is_none() {
-                let message = "an older node has not recorded --sloppy, which would end with the \
-                               upgrade; upgrade all nodes, and then repeat this command";
-                return Err(Failure::new(Exit::Refused, message));
-            }
-            print_one(target, altered)
-        }
+        KeyspaceCommand::Alter(args) => alter(target, args).await,
         KeyspaceCommand::Convert(args) => convert::run(target, args).await,
         KeyspaceCommand::Truncate(args) => truncate(target, &args.name, args.yes).await,
         KeyspaceCommand::Drop(drop) => {
@@ -94,6 +74,41 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             }
         }
     }
+}
+
+async fn create(target: &Target, args: CreateArgs) -> Result<(), Failure> {
+    let name = args.name.clone();
+    let names_replication = args.replication.is_some();
+    let made = target.client.admin().create_keyspace(&args.into_keyspace()).await;
+    let made = made.map_err(|error| failure("create", &name, &error))?;
+    if names_replication && !made.has_own_replication() {
+        KVCTL.complain(&shared_note(&quoted(name.as_bytes()), &made));
+    }
+    warn_of_majority(target, &made).await;
+    print_one(target, made)
+}
+
+/// The replication changes first, because the other settings may need its replicas.
+async fn alter(target: &Target, args: AlterArgs) -> Result<(), Failure> {
+    let replicated = match &args.settings.replication {
+        Some(replication) => Some(replicate::run(target, &args, replication).await?),
+        None => None,
+    };
+    let is_sloppy = args.settings.sloppy;
+    let alteration = args.settings.into_alteration();
+    if let Some(keyspace) = replicated
+        && alteration.is_empty()
+    {
+        return print_one(target, keyspace);
+    }
+    let altered = target.client.admin().alter_keyspace(&args.name, &alteration).await;
+    let altered = altered.map_err(|error| failure("alter", &args.name, &error))?;
+    if is_sloppy && altered.consistency.is_none() {
+        let message = "an older node has not recorded --sloppy, which would end with the upgrade; \
+                       upgrade all nodes, and then repeat this command";
+        return Err(Failure::new(Exit::Refused, message));
+    }
+    print_one(target, altered)
 }
 
 async fn truncate(target: &Target, name: &str, is_confirmed: bool) -> Result<(), Failure> {

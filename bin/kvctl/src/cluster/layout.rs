@@ -69,7 +69,9 @@ No data moves. If that data centre fails, the others lead until it returns.")]
     #[command(after_help = "Examples:
   kvctl layout replicate 5
   kvctl layout replicate dc1=3,dc2=2
-  kvctl layout replicate 2 --force             lowering it requires --force")]
+  kvctl layout replicate 2 --force             lowering it requires --force
+
+Keyspaces with their own replication keep it; see kvctl keyspace alter --help.")]
     Replicate {
         /// Replication factor: one for all data centres, or one per data centre
         #[arg(value_name = "N|DC=N,...")]

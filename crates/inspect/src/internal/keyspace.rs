@@ -3,6 +3,7 @@
 mod consequences;
 pub mod convert;
 pub mod ranges;
+pub mod replication;
 
 use std::time::Duration;
 
@@ -64,6 +65,9 @@ pub fn lines(keyspace: &Keyspace) -> String {
         exact_size(keyspace.max_pair_bytes.into()),
         keyspace.placement,
     );
+    if keyspace.has_own_replication() {
+        text += &format!("pool         {}\n", keyspace.pool);
+    }
     if !keyspace.ranges.is_empty() {
         text += &format!("ranges       {}\n", keyspace.ranges.len());
     }

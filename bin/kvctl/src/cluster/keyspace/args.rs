@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::builder::ArgPredicate;
+use clap::builder::{ArgPredicate, NonEmptyStringValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use kvorum_cli::duration;
 use kvorum_client::{CacheSettings, KeyspaceAlteration, Level, NewKeyspace};
@@ -29,6 +29,8 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create cache --max-size 2GB --eviction lru
   kvctl keyspace create posts --placement tag    for kvctl range
   kvctl keyspace create ledger --min-r 2 --min-w 2
+  kvctl keyspace create ledger --mode strong --replication 5
+  kvctl keyspace create users --replication paris=3
   kvctl keyspace create pages --max-pair 1MiB
   kvctl keyspace create logs --sloppy            use fallback nodes if necessary
   kvctl put -k sessions user:1 token             use it, through any node
@@ -50,6 +52,10 @@ range offers all that a strong keyspace with single does, and spreads it: ranges
 of keys move to journals on other nodes as the keyspace grows. Each --split-at
 starts one in advance. Work within one range costs what it costs with single.
 Work across ranges is atomic too, and takes about three commits.
+
+With --replication, the keyspace has its own replicas, and is stored only in
+their data centres. A bare number counts for each data centre. A keyspace
+without it, or with the cluster's value, follows kvctl layout replicate.
 
 By default only replicas count towards a quorum. With --sloppy, fallback nodes
 replace unreachable replicas: writes stay available during failures, but reads
@@ -146,6 +152,8 @@ Lists the ranges afterwards. kvctl keyspace split pins a boundary again.")]
   kvctl keyspace alter carts -r one -w all
   kvctl keyspace alter carts -r default          reset to a majority
   kvctl keyspace alter ledger --min-w 1
+  kvctl keyspace alter ledger --replication 5
+  kvctl keyspace alter users --replication paris=3
   kvctl keyspace alter pages --max-pair 256KiB
   kvctl keyspace alter pages --max-pair default  reset to the cluster's limit
   kvctl keyspace alter carts --sloppy            use fallback nodes if necessary
@@ -156,7 +164,15 @@ Lists the ranges afterwards. kvctl keyspace split pins a boundary again.")]
   kvctl keyspace alter db0 --split-size 256MiB   for placement range
 
 A new TTL or --max-pair applies only to values written afterwards. For --strict
-and --sloppy, see kvctl keyspace create --help.")]
+and --sloppy, see kvctl keyspace create --help.
+
+--replication moves the keyspace to its own replicas, and waits until all nodes
+have deleted the old copies. Requests go on if it has its own replication
+already, or placement range. Otherwise it is copied, and rejects writes
+meanwhile: kvctl says for how long, and asks for confirmation, or needs --yes
+without a terminal. kvctl keyspace convert --abort ends that copy. The nodes do
+the work, so Ctrl-C stops only the waiting: repeat the command to watch again.
+Other settings change afterwards.")]
     Alter(AlterArgs),
     /// Change the placement of a keyspace
     #[command(after_help = "Examples:
@@ -216,10 +232,13 @@ pub(crate) struct CreateArgs {
     /// With placement range, start a further range at this key; can be repeated
     #[arg(long, value_name = "KEY")]
     pub(crate) split_at: Vec<OsString>,
-    /// Replication factor per data centre; must match the cluster's, which `kvctl layout replicate`
-    /// sets
-    #[arg(long, value_name = "N|DC=N,...")]
+    /// Replication factor: one for each data centre, or one per named data centre [default: the
+    /// cluster's]
+    #[arg(long, value_name = "N|DC=N,...", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) replication: Option<String>,
+    /// With --replication, allow a strong keyspace to have fewer than three replicas
+    #[arg(long, requires = "replication")]
+    pub(crate) force: bool,
     /// Default read consistency level [default: a majority]
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
@@ -268,12 +287,21 @@ pub(crate) struct AlterArgs {
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) settings: AlterSettings,
+    /// With --replication, allow a strong keyspace to have fewer than three replicas
+    #[arg(long, requires = "replication")]
+    pub(crate) force: bool,
+    /// Do not ask before --replication rejects writes
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// At least one setting is required.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct AlterSettings {
+    /// Replication factor: one for each data centre, or one per named data centre
+    #[arg(long, value_name = "N|DC=N,...")]
+    pub(crate) replication: Option<String>,
     /// Default read consistency level; `default` resets it to a majority
     #[arg(
         short,
@@ -471,11 +499,12 @@ impl CreateArgs {
         let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
         let new = new.cache(cache(self.max_size, self.eviction, self.max_value));
         let new = self.split_at.into_iter().map(bytes).fold(new, NewKeyspace::split_at);
-        if let Some(replication) = self.replication { new.replication(replication) } else { new }
+        new.replication(self.replication.unwrap_or_default()).force_replication(self.force)
     }
 }
 
 impl AlterSettings {
+    /// All settings but the replication, which has a call of its own.
     pub(crate) fn into_alteration(self) -> KeyspaceAlteration {
         let mut alteration =
             KeyspaceAlteration::new().cache(cache(self.max_size, self.eviction, self.max_value));
@@ -546,6 +575,10 @@ mod tests {
             "alter a --ttl 5m --no-ttl",
             "alter a --mode causal",
             "alter a -r most",
+            "alter a --yes",
+            "alter a --no-ttl --force",
+            "create a --force",
+            "create a --replication=",
             "alter a --strict --sloppy",
             "create a --strict --sloppy",
             "create a --max-pair 1023",

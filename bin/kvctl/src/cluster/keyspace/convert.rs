@@ -1,20 +1,15 @@
 //! `kvctl keyspace convert`: starts, watches or aborts a conversion, which the nodes carry out.
 
-use std::io::{self, IsTerminal};
-use std::time::{Duration, Instant};
-
-use kvorum_cli::{Failure, ProgressLine};
+use kvorum_cli::Failure;
 use kvorum_client::{Conversion, ConversionStatus, Error, Keyspace};
 use kvorum_inspect::internal::keyspace::convert::{forecast, progress};
 
 use super::args::ConvertArgs;
+use super::phases::PhaseReporter;
 use super::print_one;
 use crate::KVCTL;
 use crate::output::{ask, quoted};
 use crate::target::Target;
-
-/// Time between the progress lines of one phase in a log.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failure> {
     let name = quoted(args.name.as_bytes());
@@ -54,19 +49,9 @@ async fn watch(target: &Target, conversion: &Conversion) -> Result<Keyspace, Err
     if conversion.status.is_some() {
         KVCTL.complain("note: the conversion continues if kvctl stops; --abort ends it");
     }
-    let line = ProgressLine::new(KVCTL, None);
-    let mut logged_phase = String::new();
-    let mut logged_at = Instant::now();
-    let show = |status: &ConversionStatus| {
-        if io::stderr().is_terminal() {
-            line.say(|| progress(status));
-        } else if status.phase != logged_phase || logged_at.elapsed() >= LOG_INTERVAL {
-            KVCTL.complain(&progress(status));
-            logged_phase.clone_from(&status.phase);
-            logged_at = Instant::now();
-        }
-    };
+    let mut reporter = PhaseReporter::new();
+    let show = |status: &ConversionStatus| reporter.show(&status.phase, || progress(status));
     let converted = target.client.admin().wait_for_conversion(conversion, show).await;
-    line.clear();
+    reporter.finish();
     converted
 }

@@ -9,13 +9,17 @@ use super::time::utc;
 
 pub(super) fn as_json(info: &BackupInfo) -> Value {
     let keyspaces = info.keyspaces.iter().map(|keyspace| {
-        json!({
+        let mut described = json!({
             "name": keyspace.name,
             "mode": keyspace.mode,
             "placement": keyspace.placement.name(),
             "keys": keyspace.keys,
             "bytes": keyspace.bytes,
-        })
+        });
+        if keyspace.has_own_replication {
+            described["replication"] = json!(keyspace.replication);
+        }
+        described
     });
     json!({
         "id": info.id,

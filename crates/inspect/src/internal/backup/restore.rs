@@ -52,6 +52,8 @@ pub fn explain(error: RestoreError) -> Failure {
         | RestoreError::PairTooLarge { .. }
         | RestoreError::NeedsJournal { .. }
         | RestoreError::WeakerGuarantees { .. }
+        | RestoreError::Replication { .. }
+        | RestoreError::OtherCentre { .. }
         | RestoreError::Mode { .. } => Exit::Refused,
         _ => Exit::Other,
     };

@@ -1,37 +1,58 @@
 //! The warning that keyspaces would not survive the loss of a data centre. Such a layout may be
 //! deliberate, so it is no problem for `health`.
 
-use std::collections::BTreeMap;
-
 use kvorum_client::{Keyspace, Layout, Level};
 
 /// The most keyspaces that the warning names.
 const MAX_NAMES: usize = 10;
+const ADVICE: &str = "To survive it, use at least three data centres, each with fewer than half of \
+                      the replicas, such as 2, 2 and 1";
 
-/// The warning for a layout, if it needs one. Judges the target placement, because a data centre
-/// with few nodes holds fewer replicas than its replication factor.
+/// The loss of a data centre that leaves no majority of the replicas.
+struct Loss {
+    /// The data centres of which any one causes it, joined by `or`.
+    centres: String,
+    left: u32,
+    total: u32,
+}
+
+impl Loss {
+    /// Judges the target placement, because a data centre with few nodes holds fewer replicas than
+    /// its replication factor. Replicas in only one data centre need no warning.
+    fn of(layout: &Layout, replication: &str) -> Option<Loss> {
+        let mut centres = layout.replicas_by_centre(replication);
+        if centres.len() < 2 {
+            return None;
+        }
+        let total: u32 = centres.values().sum();
+        centres.retain(|_, replicas| 2 * *replicas >= total);
+        let left = total - centres.values().next()?;
+        Some(Loss { centres: Vec::from_iter(centres.into_keys()).join(" or "), left, total })
+    }
+}
+
+/// The warning for a strong keyspace with its own replication, if it needs one.
+pub fn describe_keyspace(layout: &Layout, keyspace: &Keyspace) -> Option<String> {
+    let Loss { centres, left, total } = Loss::of(layout, &keyspace.replication)?;
+    Some(format!(
+        "keyspace `{}` stops if data centre {centres} is lost: that leaves {left} of {total} \
+         replicas, and it needs a majority. {ADVICE}",
+        keyspace.name
+    ))
+}
+
+/// The warning for the keyspaces with the cluster's replication, if they need one.
 pub fn describe(layout: &Layout, keyspaces: &[Keyspace]) -> Option<String> {
-    let mut centres: BTreeMap<&str, u32> = BTreeMap::new();
-    for node in layout.nodes.iter().filter(|node| node.wanted > 0) {
-        *centres.entry(&node.dc).or_default() += node.wanted;
-    }
-    if centres.len() < 2 {
-        return None;
-    }
-    // All partitions have the same number of replicas in a data centre.
-    let total: u32 = centres.values().sum();
-    centres.retain(|_, replicas| 2 * *replicas >= total);
-    let left = (total - centres.values().next()?).checked_div(layout.partitions)?;
+    let Loss { centres, left, total } = Loss::of(layout, &layout.replication)?;
+    let which = if layout.pools.is_empty() { "" } else { "with the cluster's replication, " };
     let mut warning = format!(
-        "strong keyspaces and the Redis port stop if data centre {} is lost: that leaves {left} of \
-         {} replicas, and they need a majority. To survive it, use at least three data centres, \
-         each with fewer than half of the replicas, such as 2, 2 and 1; see `kvctl layout \
-         replicate`",
-        Vec::from_iter(centres.into_keys()).join(" or "),
-        total / layout.partitions,
+        "{which}strong keyspaces and the Redis port stop if data centre {centres} is lost: that \
+         leaves {left} of {total} replicas, and they need a majority. {ADVICE}; see `kvctl layout \
+         replicate`"
     );
     let stopping = keyspaces.iter().filter(|keyspace| {
-        keyspace.mode != "strong"
+        !keyspace.is_strong()
+            && !keyspace.has_own_replication()
             && (needs_more(keyspace.read, left) || needs_more(keyspace.write, left))
     });
     let mut names: Vec<String> = stopping.map(|keyspace| format!("`{}`", keyspace.name)).collect();
@@ -85,10 +106,12 @@ mod tests {
                 wanted: replicas * 4,
             })
         });
+        let factors = ('a'..).zip(replicas).map(|(dc, replicas)| format!("{dc}={replicas}"));
         Layout {
             epoch: 1,
             partitions: 16,
-            replication: "4".into(),
+            replication: Vec::from_iter(factors).join(","),
+            pools: Vec::new(),
             nodes: nodes.collect(),
             moves: Vec::new(),
             bytes: 0,
@@ -117,6 +140,18 @@ mod tests {
         assert!(warning.contains("stop too: `default`, `each`. Instead of"), "{warning}");
         let warning = describe(&layout(&[3, 3]), &keyspaces[1..2]).unwrap();
         assert!(!warning.contains("stop too"), "{warning}");
+    }
+
+    #[test]
+    fn a_keyspace_with_its_own_replication_is_judged_by_that() {
+        let warning = |replication: &str| {
+            let mut ledger = Keyspace::default();
+            ledger.replication = replication.into();
+            describe_keyspace(&layout(&[1, 1, 1]), &ledger)
+        };
+        assert!(warning("a=3,b=2").unwrap().contains("centre a is lost: that leaves 2 of 5 "));
+        assert_eq!(warning("a=3"), None);
+        assert_eq!(warning("2"), None);
     }
 
     #[test]

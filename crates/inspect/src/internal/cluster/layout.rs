@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvorum_cli::internal::{Align, Cell, Table, age, exact_size, size, wrapped};
-use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Layout, RebalanceError, RebalanceEstimate, Workload};
+use kvorum_cli::{Exit, Failure, one_line};
+use kvorum_client::{Layout, Pool, RebalanceError, RebalanceEstimate, Workload};
 
 /// Column at which prose is wrapped.
 const WIDTH: usize = 80;
@@ -42,7 +42,10 @@ pub fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEst
     let Layout { partitions, replication, moves, bytes, .. } = layout;
     let leaders = workload.leading_centre.as_ref().map(|dc| format!(", leaders in {dc}"));
     let leaders = leaders.unwrap_or_default();
-    let head = format!("{partitions} partitions, replication {replication}{leaders}\n");
+    let mut head = format!("{partitions} partitions, replication {replication}{leaders}\n");
+    for pool in &layout.pools {
+        head += &pool_line(pool, *partitions);
+    }
     let busiest = busiest_node(layout, workload).unwrap_or_default();
     let moving = match moves.len() {
         // Scripts wait for the words "nothing moves".
@@ -92,6 +95,19 @@ pub fn wait_failure(error: RebalanceError) -> Failure {
         }
         _ => Failure::new(Exit::Unavailable, error.to_string()),
     }
+}
+
+fn pool_line(pool: &Pool, partitions: u32) -> String {
+    let first = u64::from(pool.number) * u64::from(partitions);
+    let last = (first + u64::from(partitions)).saturating_sub(1);
+    let owner = match &pool.keyspace {
+        Some(name) => format!("keyspace {name}"),
+        None => "a hidden keyspace".to_owned(),
+    };
+    let Pool { number, replication, .. } = pool;
+    let line =
+        format!("pool {number}: partitions {first}-{last}, replication {replication}, for {owner}");
+    one_line(&line) + "\n"
 }
 
 fn estimate_text(estimate: &RebalanceEstimate) -> String {
@@ -171,6 +187,7 @@ mod tests {
             epoch: 7,
             partitions: 4,
             replication: "3".into(),
+            pools: Vec::new(),
             nodes: vec![node("n1", 4, 3), node("n4", 0, 3)],
             moves: vec![one(1, Some("n1")), one(2, Some("n1")), one(3, None)],
             bytes: 3_000_000,
