@@ -68,6 +68,11 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Keyspace { command: KeyspaceCommand::Convert(_) } | Command::Watch(_) => {
             Target::with_failover(args.global).await?
         }
+        Command::Keyspace { command: KeyspaceCommand::Alter(alter) }
+            if alter.settings.replication.is_some() =>
+        {
+            Target::with_failover(args.global).await?
+        }
         Command::Import(import) if import.follow => Target::with_failover(args.global).await?,
         command => Target::new(args.global, command.retry(), command.retry_indeterminate()).await?,
     };

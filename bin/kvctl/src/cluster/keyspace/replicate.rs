@@ -1,10 +1,14 @@
 //! `kvctl keyspace alter --replication`: starts and watches a change of a keyspace's replicas,
 //! which the nodes carry out.
 
+use std::time::{Duration, Instant};
+
+use kvorum_bulk::is_transient;
 use kvorum_cli::Failure;
 use kvorum_client::{Error, Keyspace, ReplicateOptions, ReplicationChange, ReplicationProgress};
 use kvorum_inspect::internal::keyspace::failure;
 use kvorum_inspect::internal::keyspace::replication::{forecast, progress};
+use tokio::time::sleep;
 
 use super::args::AlterArgs;
 use super::phases::PhaseReporter;
@@ -13,8 +17,10 @@ use crate::cluster::centres::warn_of_majority;
 use crate::output::{ask, quoted};
 use crate::target::Target;
 
-/// How often the change is submitted again if its outcome is unknown. It is idempotent.
-const MAX_RESUBMISSIONS: u32 = 3;
+/// For how long a change with an unknown outcome is submitted again: enough for a node to restart.
+/// The change is idempotent.
+const RESUBMISSION_PERIOD: Duration = Duration::from_secs(60);
+const RESUBMISSION_PAUSE: Duration = Duration::from_millis(200);
 
 /// Returns the keyspace once the old copies are deleted.
 pub(super) async fn run(
@@ -73,15 +79,21 @@ async fn submit(
     replication: &str,
     options: ReplicateOptions,
 ) -> Result<ReplicationChange, Error> {
-    let mut resubmissions = 0;
-    loop {
-        match target.client.admin().replicate_keyspace(name, replication, options).await {
-            Err(Error::Indeterminate { .. }) if resubmissions < MAX_RESUBMISSIONS => {
-                resubmissions += 1;
-            }
+    let submit_once = || target.client.admin().replicate_keyspace(name, replication, options);
+    let unknown = match submit_once().await {
+        Err(error @ Error::Indeterminate { .. }) => error,
+        result => return result,
+    };
+    let deadline = Instant::now() + RESUBMISSION_PERIOD;
+    while Instant::now() < deadline {
+        sleep(RESUBMISSION_PAUSE).await;
+        match submit_once().await {
+            Err(error) if is_transient(&error) => {}
             result => return result,
         }
     }
+    // The later failures do not show that the first attempt has had no effect.
+    Err(unknown)
 }
 
 async fn watch(
