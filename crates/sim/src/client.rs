@@ -169,7 +169,7 @@ impl Clients {
             levels: config.levels,
             consistency: config.consistency,
             uses_defaults: config.scenario.is_some_and(Scenario::uses_defaults),
-            replicas: config.replicas(config.replication),
+            replicas: config.fewest_replicas(),
             may_lose_fallback_writes: config.may_lose_fallback_writes(),
             padded: config.writes_long_values(),
             max_offset: config.clocks.max_offset(),

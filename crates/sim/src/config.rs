@@ -6,6 +6,7 @@
 
 pub(crate) mod outage;
 pub(crate) mod placement;
+pub(crate) mod pools;
 pub(crate) mod repair;
 pub(crate) mod retries;
 pub(crate) mod sabotage;
@@ -32,6 +33,7 @@ use crate::strong::StrongConfig;
 use crate::workload::Mix;
 use kvorum_node::PlacementMutant;
 use placement::PlacementScenario;
+use pools::PoolConfig;
 
 /// The maximum number of nodes in a simulated cluster.
 pub const MOST_NODES: usize = 128;
@@ -123,11 +125,13 @@ pub struct SimConfig {
     pub truncations: Option<bool>,
     /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
     pub ignores_lost_log_tails: bool,
-    /// A rule of conversions or range reads that the nodes ignore.
+    /// A rule of conversions, range reads or pools that the nodes ignore.
     #[doc(hidden)]
     pub placement_sabotage: Option<PlacementMutant>,
     /// A scenario of range reads or conversions.
     pub placement: Option<PlacementScenario>,
+    /// If set, keyspaces have their own replicas. Set it with [`SimConfig::with_pool_scenario`].
+    pub pools: Option<PoolConfig>,
     /// Whether stores have sequence numbers. Without them, as with engines `sled` and `memory`,
     /// repair compares Merkle trees and has no cursors.
     pub has_sequence_numbers: bool,
@@ -289,6 +293,7 @@ impl SimConfig {
             ignores_lost_log_tails: false,
             placement_sabotage: None,
             placement: None,
+            pools: None,
             has_sequence_numbers: true,
             saturates: false,
             starved: None,

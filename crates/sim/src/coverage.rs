@@ -163,6 +163,14 @@ pub struct Coverage {
     pub reverse_pages_resumed: u64,
     /// Live records that a conversion put below the floor of their new replica.
     pub copies_below_floor: u64,
+    /// Changes of the clients' replicas that have copied the keyspace into a pool.
+    pub alters_by_conversion: u64,
+    /// Changes of the clients' replicas that have moved ranges into a pool.
+    pub alters_by_range_moves: u64,
+    /// Changes of the clients' replicas that have moved the replicas of a pool.
+    pub alters_by_replica_moves: u64,
+    /// Changes of any of these kinds that have ended before the faults did.
+    pub alters_ended_under_faults: u64,
     /// In a saturated run, how often a shard got a wave of the flood.
     pub waves: u64,
     /// How often it then rejected a read as overload, and had its background work at the minimum.

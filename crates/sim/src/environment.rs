@@ -33,6 +33,7 @@ use crate::report::Stats;
 use crate::strong::StrongConfig;
 use crate::strong::messages::Messages;
 use crate::verdict::agreement::Agreement;
+use crate::verdict::residency::Residency;
 use crate::verdict::watch::Watch;
 
 pub(crate) struct Environment {
@@ -44,6 +45,8 @@ pub(crate) struct Environment {
     pub(crate) coverage: Coverage,
     pub(crate) watch: Watch,
     pub(crate) agreement: Agreement,
+    /// Set in runs with pools.
+    pub(crate) residency: Option<Residency>,
     pub(crate) messages: Messages,
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
@@ -126,6 +129,7 @@ impl Environment {
             coverage: Coverage::default(),
             watch: Watch::new(config),
             agreement: Agreement::default(),
+            residency: config.pools.map(|_| Residency::new(config)),
             messages: Messages::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,

@@ -19,6 +19,7 @@
 //! | strong keyspaces | [`SimConfig::with_strong`], [`StrongScenario`], [`StrongViolation`] |
 //! | transactions, feeds and backups | [`SimConfig::with_journal`] |
 //! | ranges and conversions | [`PlacementScenario`] |
+//! | keyspaces with their own replicas | [`PoolScenario`] |
 //! | background work under overload | [`SimConfig::with_saturation`] |
 //! | minimising a failing run | [`Outcome::shrink`] |
 //!
@@ -47,6 +48,7 @@ mod world;
 
 pub use config::outage::SecondFault;
 pub use config::placement::PlacementScenario;
+pub use config::pools::{PoolConfig, PoolScenario};
 pub use config::retries::Retries;
 pub use config::sabotage::Sabotage;
 pub use config::scenario::Scenario;

@@ -19,8 +19,8 @@ use kvorum_redis_leader::Mutant::{
     KeepProgress, KeepStoppedWrites, SkipStoppedCommand, SkipWatchCheck,
 };
 use kvorum_sim::{
-    Coverage, GcScenario, MOST_NODES, Outcome, PEER_PROTOCOLS, PlacementScenario, Sabotage,
-    Scenario, SimConfig, Stats, StrongScenario, StrongScript, TraceSink,
+    Coverage, GcScenario, MOST_NODES, Outcome, PEER_PROTOCOLS, PlacementScenario, PoolScenario,
+    Sabotage, Scenario, SimConfig, Stats, StrongScenario, StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -39,6 +39,7 @@ use kvorum_sim::{
   kvorum-sim --seeds 0..100 --gc-scenario mixed
   kvorum-sim --seeds 0..100 --strong-scenario any
   kvorum-sim --seeds 0..100 --placement-scenario conversions
+  kvorum-sim --seeds 0..100 --pool-scenario alters
   kvorum-sim --seeds 0..100 --saturate
   kvorum-sim --seeds 0..100 --protocol 15 --upgrade
 
@@ -223,7 +224,20 @@ struct Options {
         ]
     )]
     placement_scenario: Option<PlacementScenario>,
-    /// Switch off a rule of range reads or conversions, such as thaw-early
+    /// Run a scenario of keyspaces with their own replicas
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        conflicts_with_all = [
+            "scenario", "nodes", "replication", "mode", "consistency", "protocol", "no_gc",
+            "gc_scenario", "strong", "strong_scenario", "strong_script", "strong_sabotage",
+            "journal", "journal_sabotage", "ranges", "moves", "splits", "split_sabotage",
+            "placement_scenario", "saturate",
+        ]
+    )]
+    pool_scenario: Option<PoolScenario>,
+    /// Switch off a rule of range reads, conversions or pools, such as thaw-early
     #[arg(
         long,
         value_name = "BUG",
@@ -264,6 +278,9 @@ const PLACEMENT_MUTANTS: &[PlacementMutant] = &[
     PlacementMutant::RangeIgnoresReach,
     PlacementMutant::ProposalsNotSettled,
     PlacementMutant::NoHandover,
+    PlacementMutant::AnyCentreStores,
+    PlacementMutant::OldCopiesIgnored,
+    PlacementMutant::UnknownPartitionUnchecked,
 ];
 
 /// The kinds of background work that wait for slots.
@@ -381,6 +398,9 @@ impl Options {
         if let Some(scenario) = self.placement_scenario {
             simulation = simulation.with_placement_scenario(scenario);
         }
+        if let Some(scenario) = self.pool_scenario {
+            simulation = simulation.with_pool_scenario(scenario);
+        }
         simulation.placement_sabotage = self.placement_sabotage;
         if self.saturate && simulation.allows_saturation() {
             simulation = simulation.with_saturation();
@@ -466,6 +486,7 @@ fn replay(simulation: SimConfig, options: &Options) -> bool {
         print_garbage(&outcome.coverage);
     }
     print_ranges(&outcome.coverage);
+    print_alters(&outcome.coverage);
     print_flood(&outcome.coverage);
     print_outage(outcome.coverage.outage_ms);
     if report.trace_lines > 0 {
@@ -570,6 +591,18 @@ fn print_ranges(coverage: &Coverage) {
             coverage.transaction_restarts,
             coverage.range_moves,
             coverage.cuts
+        ));
+    }
+}
+
+fn print_alters(coverage: &Coverage) {
+    let Coverage { alters_by_conversion, alters_by_range_moves, alters_by_replica_moves, .. } =
+        coverage;
+    if alters_by_conversion + alters_by_range_moves + alters_by_replica_moves > 0 {
+        print_line(format_args!(
+            "alters    {alters_by_conversion} by conversion, {alters_by_range_moves} by range \
+             moves, {alters_by_replica_moves} by replica moves; {} ended under faults",
+            coverage.alters_ended_under_faults
         ));
     }
 }

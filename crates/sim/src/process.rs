@@ -9,15 +9,17 @@ mod engine;
 mod flood;
 mod gc;
 mod perform;
+pub(crate) mod pools;
 mod repair;
 
 use core::num::NonZeroU8;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 
 use kvorum_cluster::{
-    Address, ClusterVersion, Consistency, GcReport, JournalCopy, Now, StoreError, View,
+    Address, ClusterVersion, Consistency, GcReport, JournalCopy, Layout, Now, StoreError, View,
 };
 use kvorum_control::{
     ClusterChange, Control, ControlConfig, ControlEffect, ControlInput, Founding, Load, MemberMeta,
@@ -26,7 +28,7 @@ use kvorum_control::{
 use kvorum_gossip as gossip;
 use kvorum_node::strong::{Interpreter, InterpreterId};
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, Limits, RangeDelete, RepairMutant, Shard,
+    ClientOperation, ClientRef, ClientRequest, Limits, Op, RangeDelete, RepairMutant, Shard,
     ShardConfig, ShardInput,
 };
 use kvorum_quorum::Level;
@@ -127,6 +129,10 @@ pub(crate) struct Process {
     pub(crate) journal_copies: Vec<JournalCopy>,
     /// The wall clock at the start of the process, as last verified against its peers.
     verified_epoch_ms: Option<i64>,
+    /// The retired storage ids whose deletion has been scheduled.
+    retired_ids: Vec<RangeInclusive<u32>>,
+    /// The sender and id of the current turn's request, if its partition is unknown here.
+    request_for_unknown_partition: Option<(NodeId, Op)>,
 }
 
 impl Process {
@@ -265,6 +271,8 @@ impl Process {
             range_delete: None,
             journal_copies: Vec::new(),
             verified_epoch_ms: None,
+            retired_ids: Vec::new(),
+            request_for_unknown_partition: None,
         };
         for shard in 0..process.shards.len() {
             env.local(
@@ -311,6 +319,14 @@ impl Process {
         let status = self.control.conversion_status();
         let bar = self.view().fitness().bar;
         format!("n{}: {status:?}, {} hints, bar {bar:?}", self.host, self.hints())
+    }
+
+    /// What the changes of replicas may be waiting for, according to this node.
+    pub(crate) fn describe_relocations(&self) -> String {
+        let keyspaces = self.view().catalog.keyspaces().iter();
+        let statuses: Vec<_> =
+            keyspaces.filter_map(|keyspace| self.control.relocation_status(keyspace.id)).collect();
+        format!("n{}: {statuses:?}, {} hints", self.host, self.hints())
     }
 
     /// For each shard, the number of operations in flight and of keys in its overlay.
@@ -461,6 +477,17 @@ impl Process {
         if let (Some(Sabotage::RowsIgnored), Some(partition)) = (env.sabotage, partition) {
             row = view.row_version(partition);
         }
+        let is_unknown = |(layout, id): (&Arc<Layout>, _)| !layout.has_partition(id);
+        // The coordinator of a forwarded request uses its own view. A node that cannot serve
+        // refuses a request before it looks at the partition.
+        if message.is_request()
+            && !matches!(packet.first().content, Content::Forward)
+            && view.layout.as_ref().zip(partition).is_some_and(is_unknown)
+            && view.fitness().bar.is_none()
+            && !self.log_failed
+        {
+            self.request_for_unknown_partition = Some((from.node, message.op()));
+        }
         if let Some(request) = message.forwarded_mut() {
             request.timeout += packet.timeout_fraction;
             env.coverage.forwarded_bulk_writes +=
@@ -492,6 +519,7 @@ impl Process {
             self.run(usize::from(owner.0), input, trigger, disk, env);
         }
         self.run(shard, ShardInput::Peer { from, row, until, message }, trigger, disk, env);
+        self.request_for_unknown_partition = None;
         self.observer.received(packet, owners.len() + 1, self.view(), &mut env.coverage);
     }
 
@@ -535,6 +563,7 @@ impl Process {
                 self.turn(shard, ShardInput::ScannedSince { op, result }, disk, env);
             }
             Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
+            Local::DeleteRetired(ids) => self.delete_retired(ids, disk, env),
             Local::Backfill { shard, rows } => self.backfill(shard, &rows, disk, env),
             Local::Flood => self.flood(disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),

@@ -70,6 +70,10 @@ pub(crate) enum Purpose {
     RangeShape,
     /// Which requests are marked as bulk work.
     Bulk,
+    /// The configuration of a run with pools.
+    PoolShape,
+    /// Its changes of replicas, and its other keyspaces.
+    Pools,
 }
 
 impl Random {

@@ -12,6 +12,7 @@ use kvorum_record::KeyspaceId;
 
 use crate::config::SimConfig;
 use crate::config::placement::PlacementScenario;
+use crate::config::pools::PoolScenario;
 use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
 use crate::environment::trace::TraceSink;
@@ -142,6 +143,9 @@ impl SimConfig {
     /// The command that replays this run.
     #[must_use]
     pub fn replay(&self) -> String {
+        if let Some(pools) = self.pools {
+            return self.replay_pools(pools.scenario);
+        }
         if let Some(strong) = self.strong {
             return self.replay_strong(strong);
         }
@@ -172,14 +176,19 @@ impl SimConfig {
         has_trees && self.has_sequence_numbers
     }
 
-    /// The keyspace that clients use, unless it is strong.
+    /// The keyspace that clients use. A strong one is known here only in a run with pools.
     pub(crate) fn workload_keyspace(&self) -> KeyspaceId {
-        self.placement.map_or(self.keyspace(), |_| KeyspaceId(DEFAULT_KEYSPACE.0 + 1))
+        if self.placement.is_some() || self.pools.is_some() {
+            return KeyspaceId(DEFAULT_KEYSPACE.0 + 1);
+        }
+        self.keyspace()
     }
 
     /// Whether the run follows conversions, and waits for the last one.
     pub(crate) fn may_convert(&self) -> bool {
-        self.placement.is_some() || self.strong.is_some_and(StrongConfig::converts)
+        self.placement.is_some()
+            || self.pools.is_some()
+            || self.strong.is_some_and(StrongConfig::converts)
     }
 
     pub(crate) fn converts_at_random(&self) -> bool {
@@ -220,6 +229,19 @@ impl SimConfig {
         let mut flags: String = flags.collect();
         flags.extend(self.starved.map(|work| format!(" --starve {work:?}")));
         flags
+    }
+
+    fn replay_pools(&self, scenario: PoolScenario) -> String {
+        let SimConfig { seed, ticks, .. } = *self;
+        let scenario = name(scenario);
+        let mut flags = vec![format!("--seed {seed} --ticks {ticks} --pool-scenario {scenario}")];
+        flags.extend(self.placement_sabotage.map(|bug| format!("--placement-sabotage {bug:?}")));
+        flags.extend(self.sabotage.map(|bug| format!("--sabotage {}", name(bug))));
+        if let Some(only) = &self.only_faults {
+            let ids: Vec<String> = only.iter().map(u32::to_string).collect();
+            flags.push(format!("--only-faults={}", ids.join(",")));
+        }
+        format!("cargo run -p kvorum-sim -- {}{} --trace", flags.join(" "), self.common_flags())
     }
 
     fn replay_strong(&self, strong: StrongConfig) -> String {

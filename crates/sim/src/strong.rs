@@ -54,6 +54,8 @@ pub struct StrongConfig {
     pub(crate) has_journals: bool,
     pub(crate) has_ranges: bool,
     pub(crate) has_moves: bool,
+    /// Whether a conversion may copy the keyspace into a pool of its own.
+    pub(crate) is_copied: bool,
     /// Whether the split policy chooses those moves.
     pub(crate) has_splits: bool,
     pub(crate) split_sabotage: Option<kvorum_split::Mutant>,
@@ -185,9 +187,10 @@ impl StrongConfig {
             || self.converts()
     }
 
-    /// Whether an operator changes the keyspace's placement.
+    /// Whether an operator starts conversions of the keyspace.
     pub(crate) fn converts(self) -> bool {
         self.scenario == Some(StrongScenario::Conversions)
+            || self.is_copied
             || matches!(
                 self.script,
                 Some(StrongScript::UnsettledProposal | StrongScript::VersionAhead)

@@ -3,6 +3,7 @@
 
 pub(crate) mod agreement;
 pub(crate) mod repair;
+pub(crate) mod residency;
 pub(crate) mod watch;
 
 mod repetition;

@@ -12,6 +12,7 @@ mod mistakes;
 mod moves;
 mod operator;
 mod placement;
+mod pools;
 mod purge;
 mod ranges;
 mod rollback;
@@ -58,6 +59,7 @@ use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
 use placement::PlacementRun;
+use pools::PoolRun;
 use strong::StrongRun;
 
 /// The time for every node to become ready, after the last fault or from the start of a fault-free
@@ -78,6 +80,7 @@ pub struct World {
     schedule: Vec<Trouble>,
     gc_faults: GcFaults,
     placement: PlacementRun,
+    pools: PoolRun,
     /// The active rules of a script, oldest first.
     filters: Vec<script::Filter>,
     /// The storage id of the clients' keyspace, which truncations and conversions change.
@@ -176,6 +179,7 @@ impl World {
             gc_faults: GcFaults::new(config.seed),
             filters: Vec::new(),
             placement: PlacementRun::new(config.seed),
+            pools: PoolRun::new(config.seed),
             config,
             env,
             hosts,
@@ -261,6 +265,7 @@ impl World {
             self.check_cursors();
         }
         match (self.env.strong.and_then(|strong| strong.script), self.config.placement) {
+            _ if let Some(pools) = self.config.pools => self.run_pool_scenario(pools),
             (Some(script), _) => self.run_script(script),
             (None, Some(scenario)) => self.run_placement_scenario(scenario),
             (None, None) => match self.config.scenario {
@@ -271,6 +276,7 @@ impl World {
             },
         }
         let calm = self.heal();
+        self.finish_pool_checks();
         self.collect_engine_reports();
         let replicas = self.replicas();
         self.check_agreement();
@@ -512,6 +518,7 @@ impl World {
             Event::Operator => self.submit_keyspace_changes(),
             Event::Decided { .. } if self.config.may_convert() => {
                 self.follow_conversion();
+                self.follow_pools();
             }
             Event::Decided { host } => self.crash_first_learner(host),
             Event::GrayBegins(trouble) => self.begin_gray_fault(trouble),
@@ -519,6 +526,7 @@ impl World {
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
+            Event::PoolOperator => self.run_pool_operator(),
             Event::MoveRange => self.move_range(),
             Event::ChangeLimit => self.change_limit(),
             Event::RaiseFloor => self.submit_floor_raise(),

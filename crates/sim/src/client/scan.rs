@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::PoolId;
 use kvorum_history::{Action, Moment, OpId};
 use kvorum_node::request::Scan;
 use kvorum_node::{ClientOperation, ClientResponse};
@@ -125,8 +126,10 @@ impl Clients {
     ) -> Option<Bytes> {
         let (rows, next, as_of_ms) = match response {
             ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
+                // The shard names the partition in the keyspace's pool.
                 assert_eq!(
-                    *partition, scan.partition,
+                    PoolId::SHARED.counterpart(*partition, self.partitions),
+                    scan.partition,
                     "a page must come from the requested partition"
                 );
                 let advances = next.as_ref().is_none_or(|next| scan.after.as_ref() < Some(next));

@@ -106,6 +106,10 @@ pub enum Sabotage {
     ReadsIgnoreBacklog,
     /// Each replica fetches its missed writes from another data centre itself.
     EachReplicaCrosses,
+    /// A truncation waits for the quorums of all pools, not only for its keyspace's.
+    AllPoolsAwaited,
+    /// A reused pool takes its new keyspace's writes on the replicas that it had while it was free.
+    PoolKeepsReplicas,
 }
 
 impl Sabotage {

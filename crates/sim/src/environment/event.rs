@@ -1,5 +1,6 @@
 //! The event queue of a run. Events with the same time are delivered in insertion order.
 
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -83,6 +84,8 @@ pub(crate) enum Event {
     Convert,
     /// An operator aborts the conversion.
     AbortConversion,
+    /// The operator of a run with pools takes a turn.
+    PoolOperator,
     /// An operator truncates the strong keyspace.
     Truncate,
     /// An operator names the data centre that should lead.
@@ -133,6 +136,8 @@ pub(crate) enum Local {
     ScanSince { shard: usize, op: Op, scan: Box<ScanSince>, until: Duration },
     /// A range delete executes.
     RangeDelete { shard: usize, delete: RangeDelete },
+    /// The data under these retired storage ids is deleted.
+    DeleteRetired(Vec<RangeInclusive<u32>>),
     /// A backfill executes.
     Backfill { shard: usize, rows: std::sync::Arc<kvorum_node::Rows> },
     /// A wave of the flood arrives.
@@ -181,7 +186,7 @@ impl Event {
             | Self::MoveRange
             | Self::GrayBegins(_)
             | Self::Upgrade { .. } => None,
-            Self::Convert | Self::AbortConversion => None,
+            Self::Convert | Self::AbortConversion | Self::PoolOperator => None,
             Self::Released(event) => event.host(),
         }
     }

@@ -14,6 +14,7 @@ use kvorum_wire::v1;
 use super::broadcast::{PUBLISHER, SUBSCRIBER};
 use super::centres::{vouch, without_versions};
 use super::flood::{BULK_READER, FLOOD};
+use super::pools::{NEIGHBOUR, with_replicas_of_free_pools};
 use super::repair::{scan_changes, scan_since};
 use super::{Process, Trigger};
 use crate::config::sabotage::Sabotage;
@@ -45,6 +46,7 @@ impl Process {
                         env.messages.reject(to.request);
                     }
                 }
+                ShardEffect::Reply { to, .. } if to.session == NEIGHBOUR => {}
                 ShardEffect::Reply { to, .. } if to.session == SUBSCRIBER => {
                     env.messages.subscriptions.confirm(to.request, env.now);
                 }
@@ -74,6 +76,9 @@ impl Process {
                 ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let op = message.op();
                     let is_request = message.is_request();
+                    if !is_request {
+                        self.check_parking(to.node, op, env);
+                    }
                     let packet = Packet::encode(message, to, row, self.shards[shard].view());
                     for part in &packet.parts {
                         self.observe_send(shard, op, trigger, part, env);
@@ -122,6 +127,7 @@ impl Process {
                     if key.keyspace() != HINTS_KEYSPACE {
                         env.watch.append(self.actor, &key, &record, || disk.newest(&key));
                     }
+                    self.check_residency(&key, &record, env);
                     self.observe_change(shard, &key, Some(&record), disk, env);
                     disk.append(shard, seq, key, Some(record));
                 }
@@ -305,7 +311,12 @@ impl Process {
             match effect {
                 ControlEffect::Send { to, message } => env.send_control(self.host, &to, &message),
                 ControlEffect::Save { version, state } => {
-                    if state.cluster.as_ref().is_some_and(|it| env.agreement.adopted(it)) {
+                    if let Some(cluster) = &state.cluster
+                        && env.agreement.adopted(cluster)
+                    {
+                        if let Some(residency) = &mut env.residency {
+                            residency.on_decided(cluster);
+                        }
                         env.after(Duration::ZERO, Event::Decided { host: self.host });
                     }
                     if env.sabotage == Some(Sabotage::VotesUnsaved) {
@@ -319,6 +330,7 @@ impl Process {
                     env.watch.removed_nodes.published(&view);
                     self.published = Arc::clone(&view);
                     self.verify_clock(view.fitness());
+                    self.follow_retired_ids(env);
                     let view = match env.sabotage {
                         Some(Sabotage::ViewsWithheld)
                             if view.members.values().any(|member| !member.is_usable()) =>
@@ -332,6 +344,9 @@ impl Process {
                             without_recovering(&view, |id| id != view.me)
                         }
                         Some(Sabotage::NewcomersHidden) => without_pending_replicas(&view),
+                        Some(Sabotage::PoolKeepsReplicas) => {
+                            with_replicas_of_free_pools(&view, &env.agreement)
+                        }
                         _ if env.sabotage == Some(Sabotage::OrderUnversioned) => {
                             without_versions(&view)
                         }

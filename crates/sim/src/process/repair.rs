@@ -73,6 +73,7 @@ impl Process {
     ) {
         let overwrites = env.sabotage == Some(Sabotage::BackfillOverwrites);
         for (key, record) in rows {
+            self.check_residency(key, record, env);
             if disk.newest(key).is_none() {
                 self.observe_change(shard, key, Some(record), disk, env);
             }

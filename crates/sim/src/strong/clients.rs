@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_cluster::View;
+use kvorum_cluster::{PoolId, View};
 use kvorum_journal::{PeerRequest, Range, RangeMap, RangeReport, Sizes};
 use kvorum_node::request::Scan;
 use kvorum_node::strong::{ClientAnchor, Transaction};
@@ -66,7 +66,9 @@ pub(crate) struct StrongClients {
     pub(crate) keyspace: KeyspaceId,
     /// The keyspace's newest placement.
     pub(crate) placement: Placement,
-    /// Its ranges, if that is `range`.
+    /// Its newest pool.
+    pub(crate) pool: PoolId,
+    /// Its ranges, if its placement is `range`.
     pub(crate) ranges: Option<Arc<RangeMap>>,
     /// The number of keys that each journal has last reported.
     pub(crate) counts: BTreeMap<PartitionId, u64>,
@@ -203,6 +205,7 @@ impl StrongClients {
             history: History::new(config.keys),
             keyspace: config.keyspace(),
             placement: Placement::Key,
+            pool: PoolId::SHARED,
             ranges: None,
             counts: BTreeMap::new(),
             reports: BTreeMap::new(),
@@ -353,7 +356,10 @@ impl StrongClients {
     pub(crate) fn partition_of(&self, key: &[u8]) -> PartitionId {
         match &self.ranges {
             Some(ranges) => PartitionId(ranges.owner(key) as u16),
-            None => self.placement.partition_of(self.partitions, key),
+            None => {
+                let part = self.placement.partition_of(self.partitions, key);
+                self.pool.counterpart(part, self.partitions)
+            }
         }
     }
 

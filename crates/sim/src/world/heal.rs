@@ -7,11 +7,11 @@ mod background;
 
 use core::time::Duration;
 
-use kvorum_cluster::{Consistency, Mode};
+use kvorum_cluster::{Consistency, Mode, PoolId};
 use kvorum_history::{Moment, OpId, Outcome};
 use kvorum_node::Limits;
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::{READY_TIMEOUT, World};
 use crate::config::Levels;
@@ -80,6 +80,9 @@ impl World {
         if !self.run_until(idle_timeout, are_idle) {
             self.violations.push(Violation::Restless);
         }
+        if self.has_pool_violation() {
+            return moment(self.env.now);
+        }
         if self.config.saturates {
             self.await_background_work();
         }
@@ -96,6 +99,9 @@ impl World {
             }
         }
         if self.config.may_convert() && !self.await_conversion() {
+            return moment(self.env.now);
+        }
+        if self.config.pools.is_some() && !self.await_alters() {
             return moment(self.env.now);
         }
         if self.strong.is_some() {
@@ -147,7 +153,7 @@ impl World {
 
     /// Counts the hint entries on all disks.
     fn count_hints(&mut self) -> u64 {
-        let partitions = self.config.partitions;
+        let partitions = self.partition_count();
         let rows = self.hosts.iter_mut().map(|host| match host.process {
             Some(_) => host.disk.store.count_hint_rows(partitions),
             None => 0,
@@ -198,8 +204,13 @@ impl World {
     /// Scans every partition through every node.
     fn scan_everything(&mut self) {
         let hosts = self.hosts.len();
-        let partitions = (0..self.config.partitions as u16).map(PartitionId);
-        let scans = partitions
+        // A placement that names a partition has its real id. The others count from 0 in any pool.
+        let pool = match self.clients.placement {
+            Some(Placement::Single(_)) => self.pools.pool,
+            _ => PoolId::SHARED,
+        };
+        let scans = pool
+            .partitions(self.hash_space())
             .flat_map(|partition| (0..hosts).map(move |host| (host, partition)))
             .collect();
         let scan = |world: &mut Self, (host, partition)| {

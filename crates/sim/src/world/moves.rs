@@ -16,7 +16,7 @@ use crate::environment::event::Event;
 use crate::strong::ranges::draw_moving_range;
 use crate::strong::violation::StrongViolationKind;
 
-/// New journals are in the first partitions.
+/// New journals are in the first partitions of the keyspace's pool.
 const TARGETS: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The rounds in which an idle cluster must have finished its moves, and deleted their leftovers.
@@ -38,10 +38,12 @@ impl World {
         let Some((storage_id, ranges)) = self.newest_ranges() else { return };
         let known = self.with_reports(storage_id, &ranges);
         let hosts = self.hosts.len();
+        let first_target = self.first_journal_of_pool();
         let run = self.strong.as_mut().expect("the keyspace is strong");
         let range = draw_moving_range(&known, &mut run.random);
         let source = known.owner(&range.start);
-        let target = run.random.below(self.config.partitions.min(TARGETS).into()) as u32;
+        let target =
+            first_target + run.random.below(self.config.partitions.min(TARGETS).into()) as u32;
         let requests =
             [(target, PeerRequest::pull(&range, source)), (source, PeerRequest::report(false))];
         for (journal, request) in requests {
@@ -57,7 +59,7 @@ impl World {
     }
 
     /// Asks for the claim that a move to `journal` waits for, unless it is decided.
-    fn claim(&mut self, storage_id: KeyspaceId, journal: u32) {
+    pub(super) fn claim(&mut self, storage_id: KeyspaceId, journal: u32) {
         let partition = PartitionId(journal as u16);
         let newest = self.env.agreement.newest();
         if newest.is_some_and(|state| !state.catalog.may_have_used(storage_id, partition)) {
@@ -86,11 +88,12 @@ impl World {
         let Some((storage_id, ranges)) = self.newest_ranges() else { return true };
         let all = self.config.partitions;
         let targets = if self.has_splits() { all } else { all.min(TARGETS) };
+        let first_target = self.first_journal_of_pool();
         let partitions = self.partitions();
         let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
         clients.reports.clear();
         let mut asked = ranges.journals();
-        asked.extend(0..targets);
+        asked.extend(first_target..first_target + targets);
         for partition in partitions.filter(|id| asked.contains(&id.0.into())) {
             let request = PeerRequest::report(false);
             clients.ask_journal(0, (storage_id, partition), request, TIMEOUT, &mut self.env);
@@ -112,6 +115,10 @@ impl World {
         }
         self.submit_anywhere(KeyspaceChange::RecordMoves { storage_id, ranges: known });
         false
+    }
+
+    fn first_journal_of_pool(&self) -> u32 {
+        self.pools.pool.counterpart(PartitionId(0), self.hash_space()).0.into()
     }
 
     fn newest_ranges(&mut self) -> Option<(KeyspaceId, Arc<RangeMap>)> {

@@ -4,7 +4,7 @@ mod scripts;
 
 use core::time::Duration;
 
-use kvorum_cluster::{Conversion, KeyspaceChange, Layout};
+use kvorum_cluster::{Conversion, KeyspaceChange, KeyspaceOptions, Layout, PoolId};
 use kvorum_control::ClusterChange;
 use kvorum_record::{Record, StoredKey, Version, merge};
 use kvorum_ring::{PartitionId, Placement};
@@ -26,7 +26,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The time for a conversion without faults. It may wait for hints, whose delivery backs off.
 const CONVERSION_TIMEOUT: Duration = Duration::from_secs(120);
 /// Lower ids belong to the other schedules.
-const FIRST_FAULT_ID: u32 = 1_000_000;
+pub(super) const FIRST_FAULT_ID: u32 = 1_000_000;
 
 pub(super) struct PlacementRun {
     random: Random,
@@ -49,7 +49,14 @@ impl World {
         let placement = scenario.first_placement(&self.config, &mut self.placement.random);
         self.clients.use_placement(keyspace, placement);
         self.placement.log.push(format!("the keyspace starts with {placement:?}"));
-        let change = KeyspaceChange::create(KEYSPACE, self.config.mode, placement);
+        let change = KeyspaceChange::Create {
+            name: KEYSPACE.into(),
+            mode: self.config.mode,
+            placement,
+            ranges: None,
+            options: KeyspaceOptions::default(),
+            replication: self.first_replication(),
+        };
         self.submit_until(&change, |process| process.view().keyspace(keyspace).is_some());
     }
 
@@ -110,7 +117,7 @@ impl World {
         });
     }
 
-    fn keyspace_name(&self) -> &'static str {
+    pub(super) fn keyspace_name(&self) -> &'static str {
         if self.strong.is_some() { super::strong::KEYSPACE } else { KEYSPACE }
     }
 
@@ -128,7 +135,11 @@ impl World {
     }
 
     /// Repeats a change until it shows on all nodes.
-    fn submit_until(&mut self, change: &KeyspaceChange, shows: impl Fn(&Process) -> bool) {
+    pub(super) fn submit_until(
+        &mut self,
+        change: &KeyspaceChange,
+        shows: impl Fn(&Process) -> bool,
+    ) {
         for _ in 0..READY_TIMEOUT.as_secs() {
             self.submit_anywhere(change.clone());
             if self.run_until(SECOND, |world| world.processes().all(&shows)) {
@@ -167,7 +178,9 @@ impl World {
             }
             self.storage_id = running.storage_id;
         }
-        let is_random = self.config.converts_at_random() || self.is_in(StrongScenario::Conversions);
+        let is_random = self.config.converts_at_random()
+            || self.config.alters_at_random()
+            || self.is_in(StrongScenario::Conversions);
         if is_random && !self.env.faults_ended {
             self.disturb_phase(FIRST_FAULT_ID + state.version.number as u32);
         }
@@ -175,11 +188,12 @@ impl World {
 
     /// Checks that each new replica has exactly the live versions of all old ones together.
     fn check_copies(&mut self, name: &[u8], layout: &Layout, before: Placement, to: Conversion) {
-        let key = |id, placement: Placement| {
-            StoredKey::new(id, placement.partition_of(layout.hash_space(), name), name)
+        let key = |id, pool: PoolId, placement: Placement| {
+            let part = placement.partition_of(layout.hash_space(), name);
+            StoredKey::new(id, pool.counterpart(part, layout.hash_space()), name)
         };
-        let old = key(self.storage_id, before);
-        let new = key(to.storage_id, to.placement);
+        let old = key(self.storage_id, self.pools.pool, before);
+        let new = key(to.storage_id, to.pool, to.placement);
         let sources = self.complete_records(&old);
         // With pruned contexts, a merge depends on its order.
         if sources.len() < layout.holders(old.partition()).len() || self.env.stats.pruned > 0 {
@@ -208,7 +222,7 @@ impl World {
     }
 
     /// Phases are short, so the scheduled faults would rarely begin in one.
-    fn disturb_phase(&mut self, id: u32) {
+    pub(super) fn disturb_phase(&mut self, id: u32) {
         let random = &mut self.placement.random;
         let host = random.index(self.hosts.len());
         // Most records are copied in the first milliseconds.

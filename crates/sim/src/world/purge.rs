@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use kvorum_record::{KeyRange, Record, StoredKey};
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Partitions};
 
 use super::{Host, World};
 use crate::environment::clock::exact_unix_ms;
@@ -171,8 +171,18 @@ impl World {
         garbage
     }
 
+    /// The partitions of all pools.
     pub(super) fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (0..self.config.partitions).map(|partition| PartitionId(partition as u16))
+        (0..self.partition_count()).map(|partition| PartitionId(partition as u16))
+    }
+
+    pub(super) fn partition_count(&self) -> u32 {
+        let layout = self.env.agreement.newest().and_then(|state| state.layout.as_ref());
+        layout.map_or(self.config.partitions, |layout| layout.partition_count())
+    }
+
+    pub(super) fn hash_space(&self) -> Partitions {
+        Partitions::new(self.config.partitions).expect("the configuration was checked")
     }
 
     /// The clients' records in a partition on a running host. Read errors are reported elsewhere.

@@ -72,8 +72,9 @@ impl World {
     }
 
     fn hint_rows(&mut self, host: HostIndex) -> usize {
+        let partitions = self.partition_count();
         let Host { disk, process, .. } = &mut self.hosts[host];
-        if process.is_some() { disk.store.count_hint_rows(self.config.partitions) } else { 0 }
+        if process.is_some() { disk.store.count_hint_rows(partitions) } else { 0 }
     }
 
     /// Crashes a node partway through delivering its hints, and restarts it shortly afterwards.

@@ -15,6 +15,7 @@ use kvorum_ring::{PartitionId, Placement};
 use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
 use super::version_floor::Raises;
 use super::{Host, READY_TIMEOUT, World};
+use crate::config::sabotage::Sabotage;
 use crate::environment::event::{Event, HostIndex};
 use crate::faults::Fault;
 use crate::random::{Purpose, Random};
@@ -82,7 +83,7 @@ impl World {
                 placement,
                 ranges: ranges.clone(),
                 options: KeyspaceOptions::default(),
-                replication: None,
+                replication: self.first_replication(),
             };
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
                 let change = ClusterChange::Keyspace(change);
@@ -177,16 +178,34 @@ impl World {
         if self.env.faults_ended {
             return;
         }
-        let (now, hosts, run) = (self.env.now, self.hosts.len(), self.strong_run());
-        let (host, ticket, keyspace) =
-            (run.random.index(hosts), run.random.next(), run.clients.keyspace);
+        let hosts = self.hosts.len();
+        let host = self.strong_run().random.index(hosts);
+        self.truncate_through(host);
+        self.schedule_truncation();
+    }
+
+    /// Submits a truncation through a node, and returns whether it completes in time.
+    pub(super) fn truncate_and_wait(&mut self, host: HostIndex) -> bool {
+        let ticket = self.truncate_through(host);
+        self.run_until(TRUNCATE_TIMEOUT, |world| {
+            let (_, completed) = world.strong_run().truncations[&ticket];
+            completed.is_some()
+        })
+    }
+
+    /// Returns the ticket of the truncation.
+    fn truncate_through(&mut self, host: HostIndex) -> u64 {
+        let now = self.env.now;
+        let run = self.strong_run();
+        let ticket = run.random.next();
+        let keyspace = run.clients.keyspace;
         run.truncations.insert(ticket, (now, None));
         if self.env.is_up(host) {
             let (process, disk) = self.hosts[host].running();
             process.truncate(ticket, keyspace, TRUNCATE_TIMEOUT, disk, &mut self.env);
             self.poll_truncation(host, ticket);
         }
-        self.schedule_truncation();
+        ticket
     }
 
     /// Reports a truncation as complete when the server would.
@@ -195,7 +214,10 @@ impl World {
         let version = self.env.agreement.acknowledged(ticket);
         let keyspace = self.strong.as_ref().expect("the keyspace is strong").clients.keyspace;
         let view = process.published_view();
-        let is_complete = version.is_some_and(|it| view.keyspace_has_catalog(keyspace, it));
+        let is_complete = version.is_some_and(|version| match self.env.sabotage {
+            Some(Sabotage::AllPoolsAwaited) => view.quorums_have_catalog(version),
+            _ => view.keyspace_has_catalog(keyspace, version),
+        });
         let now = self.env.now;
         let (submitted, completed) = self.strong_run().truncations.entry(ticket).or_default();
         if is_complete {
@@ -263,7 +285,7 @@ impl World {
         let partitions: Vec<_> = match self.strong_run().clients.placement {
             // One scan goes through all ranges.
             Placement::Range(first) => vec![first],
-            _ => self.partitions().collect(),
+            _ => self.hash_space().iter().collect(),
         };
         let partitions = partitions.into_iter();
         let scans = partitions.flat_map(|it| (0..hosts).map(move |host| (host, Final::Scan(it))));

@@ -13,6 +13,7 @@ mod growth;
 mod handoff;
 mod journal;
 mod placement;
+mod pools;
 mod recovery;
 mod repair;
 mod retries;

@@ -128,7 +128,7 @@ impl World {
         (kept, released)
     }
 
-    fn first_member(&self) -> Option<(HostIndex, View)> {
+    pub(in crate::world) fn first_member(&self) -> Option<(HostIndex, View)> {
         self.hosts.iter().enumerate().find_map(|(index, host)| {
             let view = host.process.as_ref()?.view();
             if view.is_first_member() { Some((index, view.clone())) } else { None }

@@ -67,7 +67,7 @@ impl World {
     }
 
     /// Runs the workload for a second, and lets its requests end.
-    fn run_clients(&mut self) {
+    pub(in crate::world) fn run_clients(&mut self) {
         self.clients.start(&mut self.env);
         self.run_to(self.env.now + SECOND);
         self.clients.stop();
