@@ -20,6 +20,8 @@ mod journal;
 mod observability;
 mod placement;
 #[cfg(feature = "slow")]
+mod pools;
+#[cfg(feature = "slow")]
 mod ranges;
 mod redis;
 mod replication;

@@ -245,7 +245,11 @@ fn an_error_fits_the_default_metadata_limit() {
         let channel = connect(cluster.node("n1")).await;
         let name = "ключ ".repeat(2000);
         let keyspace = v1::Keyspace { name: name.clone(), ..Default::default() };
-        let creation = v1::CreateKeyspaceRequest { keyspace: Some(keyspace), timeout_ms: 60_000 };
+        let creation = v1::CreateKeyspaceRequest {
+            keyspace: Some(keyspace),
+            timeout_ms: 60_000,
+            force: false,
+        };
         let drop = v1::DropKeyspaceRequest { name: name.clone(), timeout_ms: 60_000 };
         let mut admin = v1::admin_client::AdminClient::new(channel.clone());
         let refused = [

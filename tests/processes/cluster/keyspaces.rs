@@ -121,7 +121,7 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
         (&["create", "default", "--mode", "causal"], 4, "already exists"),
         (&["create", "a", "--mode", "strong", "-r", "one"], 4, "a majority of the replicas"),
         (&["create", "a", "--mode", "loose"], 2, "possible values"),
-        (&["create", "a", "--replication", "1"], 4, "omit --replication"),
+        (&["create", "a", "--replication", "2"], 4, "2 replicas need 2 nodes"),
         (&["create", "a", "--replication", "many"], 4, "many"),
         (&["create", "a", "--min-w", "2"], 4, "min_w 2 exceeds the number of replicas (1)"),
         (&["create", "a", "-r", "3"], 4, "the default r cannot be met"),

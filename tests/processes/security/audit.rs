@@ -78,7 +78,7 @@ async fn act(node: &Node, wrong_token: &str) -> String {
     let token = admin.create_user("shop", "app-*", [0, 0]).await;
     for (name, is_valid) in [("app-cards", true), ("bad name", false), ("app-quiet", true)] {
         let keyspace = Some(v1::Keyspace { name: name.into(), ..Default::default() });
-        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: TIMEOUT_MS };
+        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: TIMEOUT_MS, force: false };
         assert_eq!(admin.admin().create_keyspace(request).await.is_ok(), is_valid);
     }
     admin.audit("app-c*").await;

@@ -127,7 +127,7 @@ impl Caller {
 
     pub(super) async fn create_keyspace(&self, name: &str) {
         let keyspace = Some(v1::Keyspace { name: name.into(), ..Default::default() });
-        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 };
+        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000, force: false };
         self.change("Admin/CreateKeyspace", request).await;
     }
 
@@ -139,7 +139,7 @@ impl Caller {
             placement: "single".into(),
             ..Default::default()
         });
-        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 };
+        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000, force: false };
         self.change("Admin/CreateKeyspace", request).await;
     }
 

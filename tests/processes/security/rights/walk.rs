@@ -142,7 +142,7 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
         "Strong/CompareAndSet" => compare_and_set("").encode_to_vec(),
         "Strong/Transact" => transact("").encode_to_vec(),
         "Admin/CreateKeyspace" => {
-            v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 }.encode_to_vec()
+            v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000, force: false }.encode_to_vec()
         }
         "Admin/AlterKeyspace" => {
             let fields = vec!["ttl_ms".into()];
@@ -154,6 +154,11 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
         "Keyspaces/ConvertKeyspace" => {
             let placement = "tag".into();
             v1::ConvertKeyspaceRequest { name: name(), placement, ..Default::default() }
+                .encode_to_vec()
+        }
+        "Keyspaces/ReplicateKeyspace" => {
+            let replication = "1".into();
+            v1::ReplicateKeyspaceRequest { name: name(), replication, ..Default::default() }
                 .encode_to_vec()
         }
         "Cluster/ChangeNodes" => {

@@ -33,7 +33,7 @@ impl Calls {
     pub(super) async fn create_bank(&self) -> Result<v1::Keyspace, Status> {
         let (name, mode, max_pair_bytes) = (BANK.into(), "strong".into(), Some(1 << 20));
         let keyspace = Some(v1::Keyspace { name, mode, max_pair_bytes, ..Default::default() });
-        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: TIMEOUT_MS };
+        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: TIMEOUT_MS, force: false };
         self.admin().create_keyspace(request).await.map(Response::into_inner)
     }
 
