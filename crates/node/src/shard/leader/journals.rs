@@ -310,6 +310,7 @@ fn successor_after_truncation(env: &Env<'_>, opened: &OpenJournal) -> Option<Nam
     let successor = catalog.storage_id(keyspace)?;
     if !catalog.is_retired(storage_id)
         || catalog.placement(keyspace) != placement
+        || !catalog.uses_partition(successor, partition)
         || env.store.register(partition)?.term() != Some(term)
     {
         return None;

@@ -189,10 +189,13 @@ impl InFlight<Leader> for Read {
         let (Ok(storage_id), Some(mut group)) = (env.cx.storage_id(keyspace), group) else {
             return self.ask_leader(env);
         };
-        // The keyspace was converted to another placement since this read chose its partition.
-        // Reading on would look in the old partition under the new storage id, and report the key
-        // as absent.
-        if env.cx.view().catalog.placement(keyspace) != self.request.placement {
+        // The keyspace was converted to another placement or pool since this read chose its
+        // partition. Reading on would look in the old partition under the new storage id, and
+        // report the key as absent.
+        let catalog = &env.cx.view().catalog;
+        if catalog.placement(keyspace) != self.request.placement
+            || !catalog.is_in_pool(keyspace, partition)
+        {
             return self.ask_leader(env);
         }
         if env.cx.omits(StrongMutant::GetOldSetOnly) {

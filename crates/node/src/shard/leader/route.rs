@@ -129,8 +129,8 @@ impl Route {
         (self.request.command.clone(), attempt)
     }
 
-    /// Checks that no conversion to another placement has frozen or moved the keys since the
-    /// command was admitted.
+    /// Checks that no conversion to another placement or pool has frozen or moved the keys since
+    /// the command was admitted.
     fn check_placement(&self, cx: &Context, storage_id: KeyspaceId) -> Result<(), RequestError> {
         let StrongRequest { keyspace, partition, command, .. } = &self.request;
         let catalog = &cx.view().catalog;
@@ -161,7 +161,11 @@ impl Route {
             _ if let Placement::Single(only) = catalog.placement(*keyspace) => {
                 self.request.placement == Placement::Single(only) && *partition == only
             }
-            _ => catalog.placement(*keyspace) == self.request.placement,
+            // A conversion into a pool keeps the placement, but not the partitions.
+            _ => {
+                catalog.placement(*keyspace) == self.request.placement
+                    && catalog.is_in_pool(*keyspace, *partition)
+            }
         };
         if is_in_place && (cx.owns(*partition) || catalog.ranges(storage_id).is_some()) {
             return Ok(());
