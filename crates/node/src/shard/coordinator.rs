@@ -24,7 +24,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_cluster::{Progress, Report, View};
 use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
-use kvorum_record::{ActorId, KeyspaceId, Record, StoredKey};
+use kvorum_record::{ActorId, KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use crate::shard::context::{Context, Origin};
@@ -51,15 +51,17 @@ pub(crate) struct Coordinator {
     decisions: Vec<quorum::Effect>,
     /// This shard's part in the current conversion.
     pub(crate) converted: Progress,
-    /// What is known of the storage ids that relocations have retired.
+    /// What is known of the data that relocations have left, by storage id.
     pub(crate) former_data: BTreeMap<KeyspaceId, FormerData>,
 }
 
 /// The records that a keyspace has left in the shared pool.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum FormerData {
     /// A scan is looking for them.
     Checking,
+    /// The last scan has found some, or has failed. These keys remain to be checked.
+    Found(Vec<KeyRange>),
     Deleted,
 }
 
