@@ -20,9 +20,8 @@ use crate::gc::marks::value;
 
 /// The most violations that a run reports.
 const MAX_VIOLATIONS: usize = 5;
-/// The first bytes of the registers in which a journal stores values, besides its log.
+/// The first byte of the registers with a journal's rows.
 const ROW: u8 = 0;
-const PAGE: u8 = 4;
 
 pub(crate) struct Residency {
     /// The data centre of each host.
@@ -97,11 +96,12 @@ impl Residency {
             return false;
         }
         // The journals that ranges have left stay in the shared pool, to tell where those went.
+        // They free their pages later, those of an abandoned upload only after an hour.
         let is_shared = PoolId::of(key.partition(), self.hash_space) == PoolId::SHARED;
         if permit.has_ranges && is_shared {
             return record.is_live(0)
                 && match key.key().first() {
-                    Some(&(ROW | PAGE)) => true,
+                    Some(&ROW) => true,
                     Some(&ENTRY_PREFIX) => self.includes_logs,
                     _ => false,
                 };

@@ -55,13 +55,19 @@ fn a_causal_keyspace_changes_its_replicas_under_faults() {
 #[test]
 fn a_strong_keyspace_changes_its_replicas_under_faults_and_truncations() {
     assert_covers(alters(Kind::Strong), |coverage| {
-        is_copied_and_moved(coverage) && coverage.truncations > 0
+        coverage.alters_by_replica_moves > 0 && coverage.truncations > 0
     });
 }
 
 #[test]
 fn journals_change_their_replicas_under_faults() {
     assert_covers(alters(Kind::Journals), is_copied_and_moved);
+}
+
+/// Such a read once looked in its old partition under the new storage id, and found no key.
+#[test]
+fn a_strong_read_in_flight_survives_the_switch_into_a_pool() {
+    assert_covers(alters(Kind::Journals), |coverage| coverage.alters_by_conversion > 0);
 }
 
 #[test]
