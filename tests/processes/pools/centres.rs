@@ -56,7 +56,7 @@ fn no_file_in_rome_has_a_value_of_a_keyspace_in_paris() {
     run(&cluster, "keyspace create moved");
     fill(&cluster, "users", CONFINED, &PutOptions::new());
     fill(&cluster, "accounts", CONFINED, &PutOptions::new());
-    fill(&cluster, "moved", MOVED, &PutOptions::new().level(Level::All));
+    fill(&cluster, "moved", MOVED, &PutOptions::new());
     assert_only_in_paris(&cluster, CONFINED);
     assert_ne!(files_with(&cluster, &ROME, MOVED), "");
 
