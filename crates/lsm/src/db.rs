@@ -299,7 +299,21 @@ impl Db {
         key: impl AsRef<[u8]>,
         on_miss: impl FnOnce() -> OnMiss,
     ) -> Result<TryGet> {
-        self.engine().try_get(key.as_ref(), on_miss)
+        self.engine().try_get(key.as_ref(), None, on_miss)
+    }
+
+    /// Like [`try_get_or`](Self::try_get_or), but returns the value's
+    /// [summary](crate::CompactionFilter::summary) if it has one. That reads no value table.
+    ///
+    /// # Errors
+    /// Same as [`Db::get`].
+    pub fn try_get_summary(
+        &self,
+        key: impl AsRef<[u8]>,
+        on_miss: impl FnOnce() -> OnMiss,
+    ) -> Result<TryGet> {
+        let engine = self.engine();
+        engine.try_get(key.as_ref(), engine.filter.as_deref(), on_miss)
     }
 
     /// Announces lookups of these keys, so that their CPU cache misses overlap. It is only a hint,
@@ -405,7 +419,8 @@ impl Db {
     ) -> Result<Page> {
         let view = self.engine().views.load();
         let visit = |key: &[u8], value: Option<&[u8]>| value.is_none_or(|value| visit(key, value));
-        view.visit_page(self.sequence(), &Edges::new(&range), options, visit)
+        let filter = self.engine().filter.as_deref();
+        view.visit_page(self.sequence(), &Edges::new(&range), options, filter, visit)
     }
 
     /// Returns a function that reads the value that a key has now, for example on another thread.

@@ -29,6 +29,15 @@ pub trait CompactionFilter: Send + Sync + 'static {
         None
     }
 
+    /// Returns a value's *summary*: a short substitute for readers that need only some facts about
+    /// it; see [`Db::try_get_summary`](crate::Db::try_get_summary). The default is none.
+    ///
+    /// A stub keeps the summary if its header is empty. Readers call this for all other values, so
+    /// it must be fast.
+    fn summary(&self, _key: &[u8], _value: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Names the behaviour of [`hint`](Self::hint), so that the database can save its summary of
     /// the hints. Change the name whenever a stored entry would get another hint. With `None`, the
     /// default, every table is sampled again after each open.

@@ -69,7 +69,7 @@ pub(crate) fn survivors(
             let decision = match (filter, kind) {
                 (Some(filter), Kind::Put) => filter.decide(user_key, value),
                 (Some(filter), Kind::Stub) => {
-                    let Stub { value_len, header } = Stub::decode(value);
+                    let Stub { value_len, header, .. } = Stub::decode(value);
                     let decision = if header.is_empty() {
                         Decision::Keep
                     } else {

@@ -17,10 +17,12 @@ use self::values::ScanValues;
 use self::views::View;
 use super::compact::bounds;
 use super::engine::Engine;
+use crate::compaction::filter::CompactionFilter;
 use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor, Range};
 use crate::key::{Kind, Sequence};
 use crate::table::{self, Lookup, Reach, Scan};
+use crate::version::Stub;
 use crate::version::dropped::{Dropped, covered};
 
 /// The value of a key. It may pin the block it was read from, so drop it promptly or copy it.
@@ -115,11 +117,17 @@ impl Engine {
         move || read(&view, key.as_ref(), at)
     }
 
-    /// Returns the latest value of a key, if that is possible without blocking.
-    pub(crate) fn try_get(&self, key: &[u8], on_miss: impl FnOnce() -> OnMiss) -> Result<TryGet> {
+    /// Returns the latest value of a key, if that is possible without blocking. With a
+    /// `summarizer`, it returns the value's summary if there is one.
+    pub(crate) fn try_get(
+        &self,
+        key: &[u8],
+        summarizer: Option<&dyn CompactionFilter>,
+        on_miss: impl FnOnce() -> OnMiss,
+    ) -> Result<TryGet> {
         let (view, on_miss) = (self.views.load(), LazyCell::new(on_miss));
         let reach = Reach::Memory(&|| *on_miss);
-        Ok(match find(&view, key, self.snapshots.visible(), reach)? {
+        Ok(match find(&view, key, self.snapshots.visible(), reach, summarizer)? {
             Lookup::Found(value) => TryGet::Found(value),
             Lookup::Absent => TryGet::Absent,
             Lookup::OnDisk => TryGet::WouldRead,
@@ -157,7 +165,7 @@ impl Engine {
 }
 
 fn read(view: &View, key: &[u8], at: Sequence) -> Result<Option<Value>> {
-    match find(view, key, at, Reach::Disk)? {
+    match find(view, key, at, Reach::Disk, None)? {
         Lookup::Found(value) => Ok(Some(value)),
         Lookup::Absent => Ok(None),
         Lookup::OnDisk => unreachable!("disk reads are allowed"),
@@ -165,7 +173,15 @@ fn read(view: &View, key: &[u8], at: Sequence) -> Result<Option<Value>> {
 }
 
 /// Searches from the newest source to the oldest, and returns the first version found.
-fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Lookup<Value>> {
+fn find(
+    view: &View,
+    key: &[u8],
+    at: Sequence,
+    reach: Reach<'_>,
+    summarizer: Option<&dyn CompactionFilter>,
+) -> Result<Lookup<Value>> {
+    let copy = |bytes: &[u8]| Lookup::Found(Value(Found::Copied(bytes.into())));
+    let summary_of = |value: &[u8]| summarizer?.summary(key, value);
     let memtables =
         std::iter::once(&view.memtable).chain(view.sealed.iter().map(|sealed| &sealed.memtable));
     for memtable in memtables {
@@ -175,7 +191,7 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Looku
         };
         if let Some((_, kind, value)) = found {
             return Ok(match kind {
-                Kind::Put => Lookup::Found(Value(Found::Copied(value.into()))),
+                Kind::Put => copy(summary_of(value).as_deref().unwrap_or(value)),
                 Kind::Delete => Lookup::Absent,
                 Kind::Stub => unreachable!("only a flush creates stubs"),
             });
@@ -186,6 +202,12 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Looku
         Lookup::Absent => return Ok(Lookup::Absent),
         Lookup::OnDisk => return Ok(Lookup::OnDisk),
     };
+    if summarizer.is_some()
+        && entry.kind == Kind::Stub
+        && let Some(summary) = Stub::decode(&entry.value).summary
+    {
+        return Ok(copy(summary));
+    }
     let value = match entry.kind {
         Kind::Delete => return Ok(Lookup::Absent),
         Kind::Put => entry.value,
@@ -198,7 +220,10 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Looku
             Lookup::Absent | Lookup::OnDisk => return Ok(Lookup::OnDisk),
         },
     };
-    Ok(Lookup::Found(Value(Found::Block(value))))
+    Ok(match summary_of(&value) {
+        Some(summary) => copy(&summary),
+        None => Lookup::Found(Value(Found::Block(value))),
+    })
 }
 
 /// A point-in-time view of the database.

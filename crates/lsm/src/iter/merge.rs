@@ -47,6 +47,11 @@ impl<C: Cursor> MergeCursor<C> {
         self.reposition(self.direction, |_, _| Ok(()))
     }
 
+    /// Returns the index of the source that has the current entry.
+    pub(crate) fn source(&self) -> Option<usize> {
+        Some(self.heap.first()?.source)
+    }
+
     /// Repositions all sources and rebuilds the heap, in O(sources) plus the cost of the moves.
     fn reposition(
         &mut self,

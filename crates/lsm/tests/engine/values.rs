@@ -13,7 +13,8 @@ use std::time::Duration;
 use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{
-    Builder, CompactionFilter, Db, Decision, Durability, Hint, Options, PageOptions, Runner, TryGet,
+    Builder, CompactionFilter, Db, Decision, Durability, Hint, OnMiss, Options, PageOptions,
+    Runner, TryGet,
 };
 
 use crate::support::{Model, Random, everything, is_table, table_reads};
@@ -244,6 +245,47 @@ fn a_filter_expires_values_by_their_headers() {
     assert_eq!(stored_values(&db), 50);
     assert_eq!(db.get(key(0)).unwrap().unwrap(), b"");
     assert_eq!(db.get(key(1)).unwrap().unwrap(), expiring(1));
+}
+
+/// The summary of a value of this module is its first word.
+struct Summarizing;
+
+impl CompactionFilter for Summarizing {
+    fn decide(&self, _: &[u8], value: &[u8]) -> Decision {
+        assert_ne!(value.len(), 8, "a summary is no header");
+        Decision::Keep
+    }
+
+    fn header_len(&self, _: &[u8], _: &[u8]) -> Option<usize> {
+        Some(0)
+    }
+
+    fn summary(&self, _: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        if value.len() as u64 == VALUE_BYTES { Some(value[..8].to_vec()) } else { None }
+    }
+}
+
+#[test]
+fn summaries_are_read_without_their_values() {
+    let db = builder(&SimDisk::new(1)).compaction_filter(Summarizing).open().unwrap();
+    flush(&db, 0..50, 0);
+    db.put(key(100), [7; 600]).unwrap();
+    db.compact().unwrap();
+    put(&db, 50..100, 0);
+    let mut expected: Vec<_> = (0..100).map(|at| (key(at), value(at, 0)[..8].to_vec())).collect();
+    expected.push((key(100), vec![7; 600]));
+    for (key, summary) in &expected {
+        let found = db.try_get_summary(key, || OnMiss::Read).unwrap();
+        assert!(matches!(found, TryGet::Found(found) if found == *summary));
+    }
+    for reverse in [false, true] {
+        // Ten of the values would fill this page.
+        let options = PageOptions::new(10 * VALUE_BYTES as usize).summaries(true).reverse(reverse);
+        let page = db.scan_page::<[u8]>(.., options).unwrap();
+        assert!(page.entries == expected && page.resume_after.is_none());
+        expected.reverse();
+    }
+    assert_eq!(db.get(key(0)).unwrap().unwrap(), value(0, 0));
 }
 
 #[test]

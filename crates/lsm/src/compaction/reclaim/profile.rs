@@ -145,7 +145,7 @@ pub(crate) fn hint(
         Kind::Delete => Hint::default().deletion_marker(),
         Kind::Put => filter.map(|filter| filter.hint(key, value)).unwrap_or_default(),
         Kind::Stub => {
-            let Stub { value_len, header } = Stub::decode(value);
+            let Stub { value_len, header, .. } = Stub::decode(value);
             let filter = filter.filter(|_| !header.is_empty());
             let expiry = filter.and_then(|filter| filter.hint(key, header).expiry);
             // The value is only freed after its stub, by a second rewrite. So it counts half.

@@ -58,13 +58,14 @@ impl Db {
         let mut old_bytes = 0;
         let mut result = Ok(());
         let options = PageOptions::new(limit_bytes).since(between.start);
-        let mut page = view.visit_page(between.end, &Edges::new(&range), options, |key, new| {
-            result = read(&view, key, between.start).map(|old| {
-                old_bytes += old.as_ref().map_or(0, |old| old.len());
-                visit(key, old.as_deref(), new);
-            });
-            result.is_ok() && old_bytes < limit_bytes
-        })?;
+        let mut page =
+            view.visit_page(between.end, &Edges::new(&range), options, None, |key, new| {
+                result = read(&view, key, between.start).map(|old| {
+                    old_bytes += old.as_ref().map_or(0, |old| old.len());
+                    visit(key, old.as_deref(), new);
+                });
+                result.is_ok() && old_bytes < limit_bytes
+            })?;
         page.examined_bytes += old_bytes as u64;
         result.map(|()| page)
     }

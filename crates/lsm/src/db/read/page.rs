@@ -8,14 +8,15 @@ use core::cmp::Ordering;
 use super::cursors::{self, Source};
 use super::values::ScanValues;
 use super::views::View;
+use crate::compaction::filter::CompactionFilter;
 use crate::cursor::Cursor;
 use crate::db::compact::bounds;
 use crate::error::Result;
 use crate::iter::{Direction, EdgeKind, Edges, MergeCursor, StubReader};
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 use crate::table::Scan;
-use crate::version::Level;
 use crate::version::dropped::covered;
+use crate::version::{Level, Stub};
 
 /// Seeking is cheaper than stepping over more versions of one key than this.
 const MAX_STEPS: usize = 16;
@@ -29,12 +30,13 @@ pub struct PageOptions {
     since: Sequence,
     verify: bool,
     reverse: bool,
+    summaries: bool,
 }
 
 impl PageOptions {
     /// The page ends after the key with which [`Page::examined_bytes`] reaches `limit_bytes`.
     pub fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, since: 0, verify: false, reverse: false }
+        Self { limit_bytes, since: 0, verify: false, reverse: false, summaries: false }
     }
 
     /// Selects only keys whose last write has a higher sequence number. The default, 0, selects
@@ -54,6 +56,13 @@ impl PageOptions {
     /// Starts at the highest key of the range.
     pub fn reverse(self, reverse: bool) -> Self {
         Self { reverse, ..self }
+    }
+
+    /// Returns the [summaries](crate::CompactionFilter::summary) of the values that have one. Such
+    /// a value is not read from its value table, and in a memtable only its summary counts as
+    /// examined.
+    pub fn summaries(self, summaries: bool) -> Self {
+        Self { summaries, ..self }
     }
 
     fn order(&self, key: &[u8], other: &[u8]) -> Ordering {
@@ -90,14 +99,20 @@ impl View {
         visible: Sequence,
         edges: &Edges,
         options: PageOptions,
+        filter: Option<&dyn CompactionFilter>,
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool,
     ) -> Result<Page> {
         let scan = Scan::new(bounds(edges).1, options.verify);
         scan.stop_after(options.limit_bytes);
         let selects = |sequence| options.selects(sequence);
-        let mut cursor = MergeCursor::new(cursors::memtables(self, selects));
+        let summarizer = filter.filter(|_| options.summaries);
+        let summary_of = |key: &[u8], value: &[u8]| summarizer?.summary(key, value);
+        let memtables = cursors::memtables(self, selects);
+        let memtable_count = memtables.len();
+        let mut cursor = MergeCursor::new(memtables);
         seek_start(&mut cursor, edges, options)?;
-        let mut versions = Versions { cursor, scan: &scan, visible, options, value: Vec::new() };
+        let mut versions =
+            Versions { cursor, memtable_count, summarizer, scan: &scan, visible, options };
         // A run is opened only once the page reaches it. The nearest one is last.
         let mut runs = cursors::runs(&self.version, edges, selects);
         runs.sort_by(|a, b| options.order(options.first_key(b), options.first_key(a)));
@@ -106,6 +121,7 @@ impl View {
         let direction = if options.reverse { Direction::Backward } else { Direction::Forward };
         let mut page = Page::default();
         let mut current = Vec::new();
+        let mut buffer = Vec::new();
         let mut wants_more = true;
         loop {
             while let Some(run) = runs.pop_if(|run| versions.has_reached(options.first_key(run))) {
@@ -129,18 +145,28 @@ impl View {
                     return Ok(());
                 }
                 wants_more = match Kind::from_byte(trailer as u8) {
-                    Some(Kind::Put) => visit(&current, Some(value)),
+                    Some(Kind::Put) => {
+                        let summary = summary_of(&current, value);
+                        visit(&current, Some(summary.as_deref().unwrap_or(value)))
+                    }
+                    Some(Kind::Stub)
+                        if options.summaries
+                            && let Some(summary) = Stub::decode(value).summary =>
+                    {
+                        visit(&current, Some(summary))
+                    }
                     Some(Kind::Stub) => {
                         let separated = values.read(&current, sequence, direction)?;
                         scan.advance(separated.len().saturating_sub(value.len()));
-                        visit(&current, Some(&separated))
+                        let summary = summary_of(&current, &separated);
+                        visit(&current, Some(summary.as_deref().unwrap_or(&separated)))
                     }
                     Some(Kind::Delete) | None => visit(&current, None),
                 };
                 Ok(())
             };
             if options.reverse {
-                versions.retreat(&current, newest)?;
+                versions.retreat(&current, &mut buffer, newest)?;
             } else {
                 versions.advance(&current, newest)?;
             }
@@ -153,11 +179,12 @@ impl View {
 /// Passes over the versions of one key at a time.
 struct Versions<'a> {
     cursor: MergeCursor<Source>,
+    /// The first this many sources of the cursor are memtables.
+    memtable_count: usize,
+    summarizer: Option<&'a dyn CompactionFilter>,
     scan: &'a Scan,
     visible: Sequence,
     options: PageOptions,
-    /// The newest visible value so far, on the way back.
-    value: Vec<u8>,
 }
 
 impl Versions<'_> {
@@ -176,7 +203,7 @@ impl Versions<'_> {
         mut newest: impl FnMut(u64, &[u8]) -> Result<()>,
     ) -> Result<()> {
         let mut visible_versions = 0;
-        while let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
+        while let Some((trailer, value)) = self.examine(user_key) {
             visible_versions += usize::from(trailer >> 8 <= self.visible);
             if visible_versions == 1 {
                 newest(trailer, value)?;
@@ -189,43 +216,53 @@ impl Versions<'_> {
         Ok(())
     }
 
-    /// Like [`Self::advance`], but backwards, where the oldest version comes first.
+    /// Like [`Self::advance`], but backwards, where the oldest version comes first. `buffer` holds
+    /// the newest visible value so far.
     fn retreat(
         &mut self,
         user_key: &[u8],
+        buffer: &mut Vec<u8>,
         newest: impl FnOnce(u64, &[u8]) -> Result<()>,
     ) -> Result<()> {
         let mut found = None;
         for _ in 0..MAX_STEPS {
-            let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) else {
+            let Some((trailer, value)) = self.examine(user_key) else {
                 if let Some(trailer) = found {
-                    newest(trailer, &self.value)?;
+                    newest(trailer, buffer)?;
                 }
                 return Ok(());
             };
             if trailer >> 8 <= self.visible {
                 found = Some(trailer);
-                value.clone_into(&mut self.value);
+                value.clone_into(buffer);
             }
             self.cursor.prev()?;
         }
         self.cursor.seek(&target(user_key, self.visible))?;
-        if let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
+        if let Some((trailer, value)) = self.examine(user_key) {
             newest(trailer, value)?;
         }
         self.cursor.seek_before(&target(user_key, LAST_SEQUENCE))
     }
-}
 
-/// If the cursor is at a version of this key, counts it and returns its trailer and value.
-fn examine<'a>(cursor: &'a impl Cursor, user_key: &[u8], scan: &Scan) -> Option<(u64, &'a [u8])> {
-    let (internal, value) = cursor.entry()?;
-    let (here, trailer) = key::split(internal);
-    if here != user_key {
-        return None;
+    /// If the cursor is at a version of this key, counts it and returns its trailer and value.
+    fn examine(&self, user_key: &[u8]) -> Option<(u64, &[u8])> {
+        let (internal, value) = self.cursor.entry()?;
+        let (here, trailer) = key::split(internal);
+        if here != user_key {
+            return None;
+        }
+        // Passing a value in a memtable costs nothing. One in a table has been read with its block.
+        let mut value_bytes = value.len();
+        if let Some(summarizer) = self.summarizer
+            && self.cursor.source().is_some_and(|source| source < self.memtable_count)
+            && let Some(summary) = summarizer.summary(user_key, value)
+        {
+            value_bytes = summary.len();
+        }
+        self.scan.advance(internal.len() + value_bytes);
+        Some((trailer, value))
     }
-    scan.advance(internal.len() + value.len());
-    Some((trailer, value))
 }
 
 /// Moves to the entry at which a page starts.

@@ -121,7 +121,8 @@ impl Separation<'_> {
         if header_len > value.len() / 2 {
             return None;
         }
-        let stub = Stub { value_len: value.len().try_into().ok()?, header: &value[..header_len] };
+        let value_len = value.len().try_into().ok()?;
+        let stub = Stub { value_len, header: &value[..header_len], summary: None };
         Some((if is_short_lived { SHORT_LIVED } else { LASTING }, stub))
     }
 }
@@ -157,7 +158,9 @@ impl<'a> Separator<'a> {
         self.internal.clear();
         key::encode(user_key, trailer >> 8, Kind::Stub, &mut self.internal);
         self.stub.clear();
-        stub.encode(&mut self.stub);
+        let filter = self.rule.filter.filter(|_| stub.header.is_empty());
+        let summary = filter.and_then(|filter| filter.summary(user_key, value));
+        Stub { summary: summary.as_deref(), ..stub }.encode(&mut self.stub);
         Ok((&self.internal, &self.stub))
     }
 
