@@ -87,6 +87,9 @@ pub(crate) fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Corrupt> {
     T::decode(bytes).map_err(|error| Corrupt(error.to_string()))
 }
 
+/// The first byte of an encoded [`Row`] whose value is not empty.
+const VALUE_FIELD: u8 = 0x0a;
+
 /// The value of a key, with its metadata.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
@@ -118,6 +121,9 @@ pub struct Row {
     /// In a row that a move has copied: the Unix time of its last use at the source, or 0.
     #[prost(uint64, tag = "24")]
     pub(crate) used_ms: u64,
+    /// In a [summary](Self::summary): the size of the value that it leaves out. A stored row has 0.
+    #[prost(uint32, tag = "25")]
+    pub(crate) omitted_bytes: u32,
 }
 
 impl Row {
@@ -146,12 +152,42 @@ impl Row {
     #[inline]
     #[must_use]
     pub fn may_have_extent(encoded: &[u8]) -> bool {
-        const VALUE_FIELD: u8 = 0x0a;
         const VERSION_AND_EXTENT_BYTES: usize = 9 + 20;
 
         let Some(mut rest) = encoded.strip_prefix(&[VALUE_FIELD]) else { return false };
         prost::decode_length_delimiter(&mut rest)
             .is_ok_and(|length| rest.len().saturating_sub(length) >= VERSION_AND_EXTENT_BYTES)
+    }
+
+    /// The *summary* of an encoded row: the same row without its value. It serves the reads that
+    /// need only [metadata](crate::Detail::Metadata), and takes constant time.
+    ///
+    /// Returns `None` if the bytes are no row, if the value is empty, and for a root, whose value
+    /// tells the size of its pages.
+    #[must_use]
+    pub fn summary(encoded: &[u8]) -> Option<Vec<u8>> {
+        const MAX_METADATA_BYTES: usize = 128;
+
+        let mut rest = encoded.strip_prefix(&[VALUE_FIELD])?;
+        let length = prost::decode_length_delimiter(&mut rest).ok()?;
+        let metadata = rest.get(length..).filter(|bytes| bytes.len() <= MAX_METADATA_BYTES)?;
+        let row = Self::decode(metadata).ok()?;
+        if row.extent.is_some() {
+            return None;
+        }
+        Some(Self { omitted_bytes: length.try_into().ok()?, ..row }.encode_to_vec())
+    }
+
+    /// The size of the value, even if this is a summary.
+    pub(crate) fn value_bytes(&self) -> usize {
+        self.value.len() + self.omitted_bytes as usize
+    }
+
+    /// Makes this row its own [summary](Self::summary), unless it is a root.
+    pub(crate) fn omit_value(&mut self) {
+        if self.extent.is_none() {
+            self.omitted_bytes += core::mem::take(&mut self.value).len() as u32;
+        }
     }
 
     /// The row's extent, if that has at least one page.

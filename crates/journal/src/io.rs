@@ -232,6 +232,11 @@ pub trait Cache: core::fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
     /// the answer is not known without waiting.
     fn get(&self, register: &[u8]) -> Option<Option<Bytes>>;
 
+    /// Like [`get`](Self::get), but it may return the [summary](Row::summary) of a row.
+    fn get_summary(&self, register: &[u8]) -> Option<Option<Bytes>> {
+        self.get(register)
+    }
+
     /// A handle on the same registers for a [`Snapshot`](crate::Snapshot) on another thread. Its
     /// `get` may wait for a disk.
     fn detach(&self) -> Option<Arc<dyn Cache>> {

@@ -33,6 +33,10 @@ pub struct Range {
     /// Whether the range scans the pages of [extents](crate::Extent) instead of the rows.
     #[prost(bool, tag = "5")]
     pub of_pages: bool,
+    /// Whether the values may be left out, except for roots. An [`Io::Scan`](crate::Io::Scan) may
+    /// then return [summaries](Row::summary).
+    #[prost(bool, tag = "6")]
+    pub omits_values: bool,
 }
 
 impl Range {

@@ -142,7 +142,7 @@ impl PageBounds {
         &mut self,
         rows: impl Iterator<Item = (&'a Bytes, &'a Option<Box<Row>>)>,
     ) -> Vec<(Bytes, Option<Box<Row>>)> {
-        let mut taken: Vec<(Bytes, _)> = Vec::new();
+        let mut taken: Vec<(Bytes, Option<Box<Row>>)> = Vec::new();
         let mut live = 0;
         let mut bytes = 0;
         for (key, row) in rows {
@@ -154,8 +154,14 @@ impl PageBounds {
                 break;
             }
             live += u32::from(row.is_some());
+            let mut row = row.clone();
+            if self.range.omits_values
+                && let Some(row) = &mut row
+            {
+                row.omit_value();
+            }
             bytes += weight(key, row.as_deref());
-            taken.push((key.clone(), row.clone()));
+            taken.push((key.clone(), row));
         }
         taken
     }

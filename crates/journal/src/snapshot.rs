@@ -212,7 +212,7 @@ impl Transaction<'_> {
         {
             return Ok(rows[index].1.clone());
         }
-        let row = self.earlier.get(register.clone())?;
+        let row = self.earlier.get_with(register.clone(), Detail::Metadata)?;
         Ok(row.map(|row| OldRow::of(&register[1..], row, self.paged_bytes)))
     }
 }

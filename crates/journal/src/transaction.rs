@@ -22,7 +22,7 @@ use crate::log::slice::Bulky;
 use crate::range::report::Calls;
 use crate::table::{Rows, Table, weight};
 use crate::writes::{Changeset, Writes};
-use crate::{Activity, Cache, Config, Cursor, Fill, Page, Range, Replaced, Row};
+use crate::{Activity, Cache, Config, Cursor, Detail, Fill, Page, Range, Replaced, Row};
 
 /// Reading a page of a large value counts only this fraction of its size towards the batch. The
 /// commands of a batch read the same pages again and again, and return little of them.
@@ -168,12 +168,26 @@ impl Transaction<'_> {
         self.read(Row::register(key))
     }
 
+    /// From now on, this journal's rows have their values even for [`Detail::Metadata`]. This is
+    /// for an evaluator that needs their sizes.
+    pub fn keep_values(&mut self) {
+        self.earlier.summaries = None;
+    }
+
     pub(crate) fn read(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
+        self.read_with(register, Detail::Value)
+    }
+
+    pub(crate) fn read_with(
+        &mut self,
+        register: Bytes,
+        detail: Detail,
+    ) -> Result<Option<&Row>, Miss> {
         let key_bytes = register.len();
         let divisor = if Kind::Page.holds(&register) { PAGE_READ_DIVISOR } else { 1 };
         let row = match self.writes.get(&register) {
             Some(row) => row,
-            None => self.earlier.get(register)?,
+            None => self.earlier.get_with(register, detail)?,
         };
         self.read_bytes += (key_bytes + weight(&[], row)) / divisor;
         if let Some(row) = row {
@@ -185,6 +199,7 @@ impl Transaction<'_> {
     /// Stores a row. If its version is 0, it gets the transaction's version. A row that is copied
     /// from elsewhere can thus keep its own.
     pub fn put(&mut self, key: impl AsRef<[u8]>, mut row: Row) {
+        debug_assert_eq!(row.omitted_bytes, 0, "a summary is never written back");
         if row.version == 0 {
             row.version = self.version;
         }
@@ -354,6 +369,10 @@ pub(crate) struct Earlier<'a> {
     pub(crate) cache: Option<&'a dyn Cache>,
     /// The rows that the transaction has read from `cache`.
     pub(crate) cached: Rows,
+    /// The [summaries](Row::summary) that it has read from there; `None` if it must read none. They
+    /// end with the evaluation. Among the loaded rows, a later read would take one for an empty
+    /// value.
+    pub(crate) summaries: Option<Rows>,
     /// How many more bytes the transaction may read from `cache`.
     pub(crate) cache_bytes: usize,
     pub(crate) expired_ms: Option<u64>,
@@ -367,6 +386,14 @@ pub(crate) struct Earlier<'a> {
 
 impl Earlier<'_> {
     pub(crate) fn get(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
+        self.get_with(register, Detail::Value)
+    }
+
+    pub(crate) fn get_with(
+        &mut self,
+        register: Bytes,
+        detail: Detail,
+    ) -> Result<Option<&Row>, Miss> {
         let mut expired_ms = self.expired_ms;
         if let Some(access) = self.access {
             match access.locate(&register)? {
@@ -390,13 +417,26 @@ impl Earlier<'_> {
             Entry::Vacant(unknown) => unknown,
         };
         let register = unknown.key();
-        let row = cached(self.cache, register).ok_or_else(|| miss(register))?;
+        let allows_summary = detail == Detail::Metadata && Kind::Row.holds(register);
+        let summaries = self.summaries.as_mut().filter(|_| allows_summary);
+        let row = match &summaries {
+            Some(summaries) => {
+                summaries.get(register).cloned().or_else(|| cached_summary(self.cache, register))
+            }
+            None => cached(self.cache, register),
+        };
+        let row = row.ok_or_else(|| miss(register))?;
         let bytes = weight(register, row.as_deref());
         if bytes > self.cache_bytes || is_expired(register, row.as_deref()) {
             return Err(miss(register));
         }
         self.cache_bytes -= bytes;
-        Ok(unknown.insert(row).as_deref())
+        match summaries {
+            Some(summaries) if row.as_ref().is_some_and(|row| row.omitted_bytes > 0) => {
+                Ok(summaries.entry(unknown.into_key()).or_insert(row).as_deref())
+            }
+            _ => Ok(unknown.insert(row).as_deref()),
+        }
     }
 }
 
@@ -410,6 +450,11 @@ fn note_expiry(earliest_ms: &mut Option<u64>, row: &Row) {
 /// also if it is corrupt: the load that follows reports that.
 pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Box<Row>>> {
     cache?.get(register)?.map(decode).transpose().ok()
+}
+
+/// Like [`cached`], but the result may be a [summary](Row::summary).
+fn cached_summary(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Box<Row>>> {
+    cache?.get_summary(register)?.map(decode).transpose().ok()
 }
 
 /// Finds a register in memory. Returns `None` if it is not loaded, and `Some(None)` if it is

@@ -95,7 +95,7 @@ pub(crate) struct Weighed {
 
 impl Weighed {
     pub(crate) fn of(key: &[u8], row: &Row, paged_bytes: fn(&Row) -> u64) -> Self {
-        let mut bytes = OVERHEAD_BYTES + (key.len() + row.value.len()) as u64;
+        let mut bytes = OVERHEAD_BYTES + (key.len() + row.value_bytes()) as u64;
         if let Some(extent) = row.pages() {
             let pages = u64::from(extent.count);
             bytes += paged_bytes(row).min(pages * MAX_PAGE_BYTES) + pages * OVERHEAD_BYTES;

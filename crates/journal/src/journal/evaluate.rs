@@ -303,6 +303,10 @@ impl<C> Journal<C> {
         for PageRow { key, row } in page.rows.extract_if(.., is_due).collect::<Vec<_>>() {
             self.expire(Row::register(&key), row);
         }
+        // Only expiry needs the sizes of omitted values. They must not leave the journal.
+        for found in &mut page.rows {
+            found.row.omitted_bytes = 0;
+        }
         page.cursor = self.cursor();
         let anchor = job.attempt.and_then(|attempt| attempt.anchor).unwrap_or(0);
         // Give the transaction a version above its anchor. A later attempt looks for the receipt
@@ -325,6 +329,7 @@ impl<C> Journal<C> {
                 layers: self.layers(),
                 cache: self.usable_cache(),
                 cached: Rows::default(),
+                summaries: Some(Rows::default()),
                 cache_bytes: self.config.transaction_bytes / 4,
                 expired_ms,
                 access,

@@ -244,7 +244,8 @@ impl Transaction<'_> {
                 return access.foreign.listing(range).ok_or_else(|| Miss::wanting(journal, wanted));
             }
         }
-        let mut page = self.scan(range)?.clone();
+        let mut page =
+            self.scan(&Range { omits_values: !range.of_pages, ..range.clone() })?.clone();
         page.keep_only_tags();
         Ok(page)
     }

@@ -21,8 +21,8 @@ const GUESSES_PER_ROW: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Detail {
-    /// All but the value, as to delete the key. The value of another journal's row may be empty, so
-    /// the row must not be written back.
+    /// All but the value, as to delete the key. The value may be empty, unless it is a root, so the
+    /// row must not be written back.
     Metadata,
     /// The whole row.
     Value,
@@ -100,8 +100,10 @@ impl Transaction<'_> {
         detail: Detail,
         guesses: &mut Guesses,
     ) -> Result<Option<Row>, Miss> {
-        let Some(access) = self.earlier.access else { return Ok(self.get(key)?.cloned()) };
         let register = Row::register(key);
+        let Some(access) = self.earlier.access else {
+            return Ok(self.read_with(register, detail)?.cloned());
+        };
         if detail == Detail::Metadata
             && self.writes.get(&register).is_none()
             && let Some(described) = access.foreign.described.get(&register)
@@ -109,7 +111,7 @@ impl Transaction<'_> {
             note_expiry(&mut self.earliest_expiry_ms, &described.row);
             return Ok(Some(described.row.clone()));
         }
-        match self.read(register) {
+        match self.read_with(register, detail) {
             Ok(row) => Ok(row.cloned()),
             Err(miss) => guesses.replace(miss, access, key, detail),
         }

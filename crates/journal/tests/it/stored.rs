@@ -8,6 +8,7 @@ mod moves;
 mod salvage;
 mod shortcuts;
 mod slices;
+mod summaries;
 mod uses;
 
 use core::time::Duration;
@@ -15,8 +16,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_journal::{
-    Conditions, Config, Effect, Extent, Found, Io, Journal, Miss, Range, Reply, Request, Row,
-    Ticket, Transaction,
+    Conditions, Config, Detail, Effect, Extent, Found, Guesses, Io, Journal, Miss, Range, Reply,
+    Request, Row, Ticket, Transaction,
 };
 
 const PAGES: u32 = 2000;
@@ -25,6 +26,8 @@ const PAGES: u32 = 2000;
 enum Call {
     Nothing,
     Get(u32),
+    /// Reads a key's metadata, and then checks that its value has this size, if one is given.
+    Describe(u32, Option<usize>),
     Delete(u32),
     /// Writes this many keys from 0 on, with values of this size.
     Put(u32, usize),
@@ -193,7 +196,9 @@ impl Stored {
         let mut within = within.into_iter();
         let mut found = Found::default();
         for (key, value) in within.by_ref().take(range.limit.unwrap_or(100) as usize) {
-            found.records.push((key.clone(), value.clone()));
+            let value =
+                if range.omits_values { summaries::summarize(value) } else { value.clone() };
+            found.records.push((key.clone(), value));
         }
         found.resume_after = within.next().and(found.records.last()).map(|(key, _)| key.clone());
         found
@@ -214,6 +219,13 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
     match call {
         Call::Nothing | Call::Peer(_) => {}
         Call::Get(key) => assert!(rows.get(&key.to_be_bytes())?.is_some()),
+        Call::Describe(key, bytes) => {
+            let key = Bytes::copy_from_slice(&key.to_be_bytes());
+            assert!(rows.get_or_guess(&key, Detail::Metadata, &mut Guesses::default())?.is_some());
+            if bytes.is_some() {
+                assert_eq!(rows.get(&key)?.map(|row| row.value.len()), bytes);
+            }
+        }
         Call::Delete(key) => rows.delete(key.to_be_bytes()),
         Call::Put(count, bytes) => {
             for key in 0..count {

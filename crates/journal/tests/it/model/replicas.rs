@@ -41,6 +41,11 @@ impl Cache for Replica {
     fn get(&self, register: &[u8]) -> Option<Option<Bytes>> {
         (!register.last()?.is_multiple_of(3)).then(|| get([self; 2], register))
     }
+
+    fn get_summary(&self, register: &[u8]) -> Option<Option<Bytes>> {
+        let summarize = |row: Bytes| kvorum_journal::Row::summary(&row).map_or(row, Bytes::from);
+        Some(Cache::get(self, register)?.map(summarize))
+    }
 }
 
 /// The newest value of a register.
