@@ -123,6 +123,12 @@ pub trait Engine: Send + Sync {
     /// Reads a record without blocking on disk I/O.
     fn try_get(&self, key: &StoredKey) -> TryGet;
 
+    /// Like [`Engine::try_get`], but it may return the [summary](Record::summary_of_row) of a
+    /// journal's row, and then does not read the value.
+    fn try_get_summary(&self, key: &StoredKey) -> TryGet {
+        self.try_get(key)
+    }
+
     /// Announces calls of [`Engine::try_get`] for these stored keys. It is only a hint.
     fn prefetch(&self, _keys: &[&[u8]]) {}
 

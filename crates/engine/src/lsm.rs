@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_cluster::StoreError;
+use kvorum_journal::Detail;
 use kvorum_lsm::{
     Batch as LogBatch, Compression, Db, Error, GroupTimes, OnMiss, Options, PageOptions,
     TryGet as Found, Value,
@@ -220,9 +221,39 @@ impl LsmEngine {
         }
     }
 
+    /// Looks a record up in the store and the hot-record cache without blocking.
+    fn try_read(&self, key: &StoredKey, detail: Detail) -> TryGet {
+        let hot = LazyCell::new(|| is_cached(key).then(|| self.hot.get(key)).flatten());
+        let mut fills = false;
+        let found = self.try_get_or(key, detail, || {
+            if hot.is_some() || !is_cached(key) {
+                return OnMiss::Return;
+            }
+            let misses = self.misses.fetch_add(1, Ordering::Relaxed);
+            self.count_cached_blocks();
+            fills = misses < self.first_fills || misses.is_multiple_of(MISSES_PER_FILL);
+            if fills { OnMiss::Return } else { OnMiss::Read }
+        });
+        match found {
+            // A fill has to start before its lookup, so the lookup is repeated.
+            _ if fills => self.try_fill(key),
+            TryGet::WouldBlock => hot.clone().map_or(TryGet::WouldBlock, TryGet::Hit),
+            found => found,
+        }
+    }
+
     /// Looks a record up in the store without blocking.
-    fn try_get_or(&self, key: &StoredKey, on_miss: impl FnOnce() -> OnMiss) -> TryGet {
-        match self.db.try_get_or(key.as_bytes(), on_miss) {
+    fn try_get_or(
+        &self,
+        key: &StoredKey,
+        detail: Detail,
+        on_miss: impl FnOnce() -> OnMiss,
+    ) -> TryGet {
+        let found = match detail {
+            Detail::Metadata => self.db.try_get_summary(key.as_bytes(), on_miss),
+            _ => self.db.try_get_or(key.as_bytes(), on_miss),
+        };
+        match found {
             Ok(Found::Found(value)) => {
                 record(key.as_bytes(), value).map_or_else(TryGet::Failed, TryGet::Hit)
             }
@@ -234,7 +265,8 @@ impl LsmEngine {
 
     /// Looks a record up without blocking, and adds it and its block to the caches.
     fn try_fill(&self, key: &StoredKey) -> TryGet {
-        let read = || match self.try_get_or(key, || OnMiss::ReadAndCache) {
+        // A summary must not enter the hot-record cache, where a get would find it.
+        let read = || match self.try_get_or(key, Detail::Value, || OnMiss::ReadAndCache) {
             TryGet::Hit(record) => Ok(Some(record)),
             other => Err(other),
         };
@@ -269,23 +301,11 @@ fn options(memory: &Shares) -> Options {
 
 impl Engine for LsmEngine {
     fn try_get(&self, key: &StoredKey) -> TryGet {
-        let hot = LazyCell::new(|| is_cached(key).then(|| self.hot.get(key)).flatten());
-        let mut fills = false;
-        let found = self.try_get_or(key, || {
-            if hot.is_some() || !is_cached(key) {
-                return OnMiss::Return;
-            }
-            let misses = self.misses.fetch_add(1, Ordering::Relaxed);
-            self.count_cached_blocks();
-            fills = misses < self.first_fills || misses.is_multiple_of(MISSES_PER_FILL);
-            if fills { OnMiss::Return } else { OnMiss::Read }
-        });
-        match found {
-            // A fill has to start before its lookup, so the lookup is repeated.
-            _ if fills => self.try_fill(key),
-            TryGet::WouldBlock => hot.clone().map_or(TryGet::WouldBlock, TryGet::Hit),
-            found => found,
-        }
+        self.try_read(key, Detail::Value)
+    }
+
+    fn try_get_summary(&self, key: &StoredKey) -> TryGet {
+        self.try_read(key, Detail::Metadata)
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
@@ -340,7 +360,8 @@ impl Engine for LsmEngine {
         let options = PageOptions::new(scan.limit_bytes as usize)
             .since(scan.since)
             .verify(scan.verify)
-            .reverse(scan.reverse);
+            .reverse(scan.reverse)
+            .summaries(scan.allows_summaries);
         let mut rows = Vec::new();
         let mut live = 0;
         let visit = |key: &[u8], value: &[u8]| {

@@ -131,7 +131,12 @@ pub trait ShardAccess: Send + Sync {
     /// For [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
-    /// The same for a worker, which may wait for the disk.
+    /// For [`Interpreter::try_load_summary`](kvorum_node::strong::Interpreter::try_load_summary).
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.try_load(key)
+    }
+
+    /// Like [`try_load`](Self::try_load), for a worker, which may wait for the disk.
     fn load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
     /// Has the shard run its busy procedures again.

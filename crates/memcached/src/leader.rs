@@ -73,6 +73,10 @@ impl Interpreter for MemcachedInterpreter {
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
         self.shard.try_load(key)
     }
+
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.shard.try_load_summary(key)
+    }
 }
 
 impl std::fmt::Debug for MemcachedInterpreter {

@@ -66,6 +66,10 @@ pub(crate) fn evaluate(
     let is_use = !call.is_no_use && unit.iter().any(|step| !step.command.has(Attribute::NoUse));
     let has_script = unit.iter().any(|step| step.script.is_some());
     let rows_left = if has_script { MAX_SCRIPT_ROWS } else { usize::MAX };
+    // On a full disk, a unit may add as much data as it deletes, so it has to see the sizes.
+    if scope.settings.measures_growth {
+        rows.keep_values();
+    }
     let mut source = Inline {
         rows,
         input,

@@ -79,6 +79,10 @@ impl Interpreter for RedisInterpreter {
         self.0.services.try_load(key)
     }
 
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.0.services.try_load_summary(key)
+    }
+
     fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
         self.0.services.load(key)
     }

@@ -57,6 +57,11 @@ pub trait LeaderServices: Send + Sync {
     /// [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
+    /// Like [`Self::try_load`], but it may return the [summary](Record::summary_of_row) of a row.
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.try_load(key)
+    }
+
     /// Like [`Self::try_load`], for a worker thread, which may block on the disk.
     fn load(&self, key: &StoredKey) -> Option<Option<Record>>;
 

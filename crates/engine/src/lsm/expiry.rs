@@ -6,10 +6,11 @@
 //! Wall clocks differ, so a value is dropped only once every clock within the allowed drift agrees
 //! that it has expired.
 //!
-//! The filter also tells the store which records may go to value tables, and which die soon.
+//! The filter also tells the store which records may go to value tables, and which die soon. It
+//! summarises the large rows of journals, for reads that need no values.
 
 use bytes::Bytes;
-use kvorum_journal::ENTRY_PREFIX;
+use kvorum_journal::{ENTRY_PREFIX, Row};
 use kvorum_lsm::{CompactionFilter, Decision, Hint};
 use kvorum_record::{RECORD_OVERHEAD, Record};
 
@@ -75,6 +76,13 @@ impl CompactionFilter for Expiry {
         Some(record.as_bytes().len() - expiring.value?.len())
     }
 
+    fn summary(&self, key: &[u8], stored: &[u8]) -> Option<Vec<u8>> {
+        if stored.len() < MIN_SEPARATED_BYTES || !is_row(key) {
+            return None;
+        }
+        Record::summary_of_row(stored)
+    }
+
     fn hint_id(&self) -> Option<&str> {
         // Raise the number when `hint` changes for existing records.
         Some("expiry 1")
@@ -89,6 +97,12 @@ impl CompactionFilter for Expiry {
 /// minutes: a storage id, a partition, the prefix and a slot.
 fn is_entry(key: &[u8]) -> bool {
     matches!(key, [_, _, _, _, _, _, ENTRY_PREFIX, _, _, _, _])
+}
+
+/// Whether a stored key looks like the register of a journal's row. A key of placement `key` may
+/// look the same, which is harmless: only journals ask for summaries.
+fn is_row(key: &[u8]) -> bool {
+    matches!(key, [_, _, _, _, _, _, register @ ..] if Row::key_of_register(register).is_some())
 }
 
 /// Parses a record, possibly with a truncated value. A prefix of an `lww` record is itself a valid

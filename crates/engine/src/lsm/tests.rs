@@ -555,3 +555,35 @@ fn report_skip(reason: &str) {
         log.write_all(line.as_bytes()).unwrap();
     }
 }
+
+#[test]
+fn only_readers_that_ask_get_the_summary_of_a_large_row() {
+    const VALUE_BYTES: usize = 100_000;
+
+    // The header of a strong record: a ballot, a type tag and an empty lineage.
+    let header = [5, 0, 0, 0, 10, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0];
+    // A row has its value in field 1, and here the tag 3 in field 2.
+    let row = [&[0x0a, 0xa0, 0x8d, 0x06][..], &[7; VALUE_BYTES], &[0x10, 3]].concat();
+    let encoded = [&header[..], record(1, &row, None).as_bytes()].concat();
+    let whole = Record::parse(encoded.into()).unwrap();
+    let summary = Record::parse(Record::summary_of_row(whole.as_bytes()).unwrap().into()).unwrap();
+    assert!(summary.as_bytes().len() < 100 && summary.ballot() == whole.ballot());
+
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    engine.enable_value_tables();
+    let (row_key, page_key) = (key("\0row"), key("\x04page"));
+    submit(&engine, 1, vec![(row_key.clone(), whole.clone()), (page_key.clone(), whole.clone())]);
+    journal.wait(1);
+    for _place in ["memtable", "value table"] {
+        let mut scan = ScanSince::new(keyspace_range(KeyspaceId(1)), 0, 1 << 20);
+        assert!(engine.scan_since(&scan).unwrap().rows.iter().all(|(_, found)| *found == whole));
+        scan.allows_summaries = true;
+        let expected = [(row_key.clone(), summary.clone()), (page_key.clone(), whole.clone())];
+        assert!(engine.scan_since(&scan).unwrap().rows == expected);
+        assert!(engine.get(&row_key).unwrap().unwrap() == whole);
+        assert!(matches!(engine.try_get_summary(&row_key), TryGet::Hit(found) if found == summary));
+        assert!(matches!(engine.try_get(&row_key), TryGet::Hit(found) if found == whole));
+        engine.db.flush().unwrap();
+    }
+}

@@ -73,8 +73,14 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// lowest id is asked on behalf of all.
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
-    /// The same for a [`Snapshot`](kvorum_journal::Snapshot). It is called on that one's thread,
-    /// and may wait for the disk.
+    /// Like [`try_load`](Self::try_load), but it may return the [summary](Record::summary_of_row)
+    /// of a row.
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.try_load(key)
+    }
+
+    /// Like [`try_load`](Self::try_load), for a [`Snapshot`](kvorum_journal::Snapshot). It is
+    /// called on that one's thread, and may wait for the disk.
     fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
         self.try_load(key)
     }

@@ -88,6 +88,22 @@ impl Record {
         self.is_strong() && kvorum_journal::Row::may_have_extent(&self.0[body(&self.0) + HEADER..])
     }
 
+    /// For an encoded record that holds a journal's row: the same record with the
+    /// [summary](kvorum_journal::Row::summary) of that row. It does not read the row's value.
+    #[must_use]
+    pub fn summary_of_row(encoded: &[u8]) -> Option<Vec<u8>> {
+        if encoded.first() != Some(&STRONG) {
+            return None;
+        }
+        let start = check(encoded).ok()?;
+        let (head, row) = encoded.split_at_checked(start + HEADER)?;
+        // A row's record has no flags: it is no tombstone, and its expiry is within the row.
+        if head[start + 1] != 0 {
+            return None;
+        }
+        Some([head, &kvorum_journal::Row::summary(row)?].concat())
+    }
+
     /// The ballot of a strong record.
     #[must_use]
     #[inline]

@@ -123,6 +123,10 @@ impl LeaderServices for OnShard {
         self.shard.try_load(key)
     }
 
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.shard.try_load_summary(key)
+    }
+
     fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
         self.shard.load(key)
     }

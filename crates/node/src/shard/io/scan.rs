@@ -25,6 +25,8 @@ pub struct ScanSince {
     pub limit_rows: u32,
     /// Milliseconds since the Unix epoch.
     pub as_of_ms: u64,
+    /// Whether the rows of a journal may be replaced by their [summaries](Record::summary_of_row).
+    pub allows_summaries: bool,
 }
 
 impl ScanSince {
@@ -39,6 +41,7 @@ impl ScanSince {
             reverse: false,
             limit_rows: u32::MAX,
             as_of_ms: 0,
+            allows_summaries: false,
         }
     }
 
@@ -59,6 +62,7 @@ impl ScanSince {
                 reverse: false,
                 limit_rows: u32::MAX,
                 as_of_ms: 0,
+                allows_summaries: false,
             } => ShardEffect::Scan { op, range, limit_bytes, until },
             scan => ShardEffect::ScanSince { op, scan: Box::new(scan), until },
         }

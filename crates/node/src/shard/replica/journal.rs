@@ -80,7 +80,8 @@ impl JournalAccess {
                     limit_rows: range.limit.unwrap_or(u32::MAX),
                 };
                 let read = RangeRead { start: range.start, end: range.end, ..RangeRead::default() };
-                let scan = ScanSince::new(read.key_range(storage_id, partition), 0, PAGE_BYTES);
+                let mut scan = ScanSince::new(read.key_range(storage_id, partition), 0, PAGE_BYTES);
+                scan.allows_summaries = range.omits_values;
                 env.cx.emit(
                     scan.in_order(Some(order), env.cx.unix_ms()).effect(self.op, Duration::MAX),
                 );

@@ -78,11 +78,11 @@ struct Access {
 
 impl ShardAccess for Access {
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
-        match self.engine.try_get(key) {
-            TryGet::Hit(record) => Some(Some(record)),
-            TryGet::Absent => Some(None),
-            TryGet::Failed(_) | TryGet::WouldBlock => None,
-        }
+        loaded(self.engine.try_get(key))
+    }
+
+    fn try_load_summary(&self, key: &StoredKey) -> Option<Option<Record>> {
+        loaded(self.engine.try_get_summary(key))
     }
 
     fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
@@ -91,6 +91,14 @@ impl ShardAccess for Access {
 
     fn resume(&self) {
         self.mailbox.post([Mail::Input(ShardInput::Resume)]);
+    }
+}
+
+fn loaded(found: TryGet) -> Option<Option<Record>> {
+    match found {
+        TryGet::Hit(record) => Some(Some(record)),
+        TryGet::Absent => Some(None),
+        TryGet::Failed(_) | TryGet::WouldBlock => None,
     }
 }
 

@@ -34,6 +34,10 @@ impl Cache for LocalRows {
         self.interpreter.try_load(&self.key(register)).map(value_of)
     }
 
+    fn get_summary(&self, register: &[u8]) -> Option<Option<Bytes>> {
+        self.interpreter.try_load_summary(&self.key(register)).map(value_of)
+    }
+
     fn detach(&self) -> Option<Arc<dyn Cache>> {
         Some(Arc::new(Detached(self.clone())))
     }

@@ -131,7 +131,9 @@ pub(super) fn submit(
             if page.with_roots {
                 journal.expect_page_watcher(now);
             }
-            request.range = Some(page.range.clone());
+            let mut range = page.range.clone();
+            range.omits_values = page.keys_only && !range.of_pages;
+            request.range = Some(range);
             request.home.clone_from(&page.home);
         }
         None if let Some(invocation) = job.command.procedure() => {

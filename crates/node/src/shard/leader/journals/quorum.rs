@@ -164,7 +164,12 @@ impl Quorum {
         let of_journal = |access| KeyRequest::Journal(Box::new(JournalRequest { term, access }));
         let request = match &self.io {
             Io::Get(keys) => of_journal(Access::Get(keys.clone())),
-            Io::Scan(range) => of_journal(Access::Scan(range.clone())),
+            Io::Scan(range) => {
+                // Summaries stay on their node, so peers need not know them.
+                let mut range = range.clone();
+                range.omits_values &= self.is_local;
+                of_journal(Access::Scan(range))
+            }
             Io::Write { .. } | Io::Link { .. } => of_journal(Access::Accept {
                 rows: self.proposed.clone(),
                 stamp: self.stamp(env),
