@@ -314,9 +314,7 @@ pub struct NodeFacts {
     /// The version of Kvorum.
     pub release: &'static str,
     pub shards: usize,
-    /// The setting `--memory`.
-    pub memory_budget: u64,
-    /// The part of it that the connections of all protocols share.
+    /// The part of `--memory` that the connections of all protocols share.
     pub allowance: Arc<Allowance>,
     pub slow_commands: Arc<SlowCommands>,
     /// `None` if the engine keeps nothing on disk.

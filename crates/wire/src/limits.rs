@@ -134,7 +134,9 @@ fn malformed(error: DecodeError) -> Status {
     rejected(Status::internal(error.to_string()))
 }
 
-fn rejected(mut status: Status) -> Status {
+/// Marks a status with [`OUTCOME_HEADER`], which tells the client that nothing has been applied.
+#[must_use]
+pub fn rejected(mut status: Status) -> Status {
     status.metadata_mut().insert(OUTCOME_HEADER, MetadataValue::from_static("rejected"));
     status
 }

@@ -86,7 +86,6 @@ impl OneShard {
             id: ME,
             release: "0",
             shards: 1,
-            memory_budget: 128 << 20,
             allowance: kvorum_frontend::memory::Allowance::new(128 << 20),
             slow_commands: Arc::default(),
             durability: None,

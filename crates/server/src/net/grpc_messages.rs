@@ -9,11 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body::Body as _;
 use kvorum_frontend::memory::{Allowance, Charge, MEMORY_TIMEOUT, Upload, UploadError};
-use kvorum_wire::OUTCOME_HEADER;
+use kvorum_wire::limits::rejected;
 use tokio::time::{Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::MetadataValue;
 
 /// A flag for compression, and the length.
 const HEADER_BYTES: usize = 5;
@@ -129,12 +128,6 @@ pub(crate) fn status_of(error: UploadError) -> Status {
         UploadError::NoMemory => Status::resource_exhausted(error.message()),
         UploadError::TooSlow => Status::deadline_exceeded(error.message()),
     })
-}
-
-/// Tells the client that nothing has been applied.
-pub(crate) fn rejected(mut status: Status) -> Status {
-    status.metadata_mut().insert(OUTCOME_HEADER, MetadataValue::from_static("rejected"));
-    status
 }
 
 #[cfg(test)]

@@ -15,13 +15,14 @@ use http_body_util::BodyExt as _;
 use kvorum_frontend::lock;
 use kvorum_frontend::memory::{Allowance, Charge, Download, Share};
 use kvorum_wire::MAX_REQUEST_BYTES;
+use kvorum_wire::limits::rejected;
 use tonic::body::Body;
 use tonic::{Request, Response, Status};
 use tower::Service;
 
 use super::{MAX_LOOKUP, chunks};
 use crate::net::accept::ConnectionInfo;
-use crate::net::grpc_messages::{GrpcMessages, rejected};
+use crate::net::grpc_messages::GrpcMessages;
 
 /// The task of a call, its state in the transport, and the buffers of its codec.
 const CALL_BYTES: usize = 16 << 10;

@@ -32,9 +32,6 @@ fn mark(headers: &mut HeaderMap, is_before_response: bool) {
         | Code::ResourceExhausted
         | Code::Unimplemented => true,
         Code::Unavailable => is_before_response,
-        // The library also uses this code for a response that is too large, after the work is done.
-        Code::OutOfRange => Status::from_header_map(headers)
-            .is_some_and(|status| status.message().contains("decoded message")),
         _ => false,
     };
     if is_rejection {

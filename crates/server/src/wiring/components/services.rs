@@ -111,7 +111,6 @@ fn start_protocols(
         process: parts.process.actor,
         release: kvorum_wire::RELEASE,
         shards: config.shards,
-        memory_budget: config.memory,
         allowance: Arc::clone(allowance),
         slow_commands: Arc::clone(&parts.usage.slow_commands),
         durability: if config.engine == EngineKind::Memory {
