@@ -10,7 +10,6 @@ from templates import Template
 
 type RedisFeature = Feature[RedisClient]
 
-READS_ROW = "a string of up to 1 MiB is stored in one piece with its key's metadata"
 READS_FIRST = "a tree's first record is read to learn its key"
 
 
@@ -212,10 +211,12 @@ SCENARIOS = [
                 """GET s
                 SET other {n bytes}
                 BITCOUNT s
-                BITPOS zeros 1
-                BITOP XOR other s zeros
-                COPY s other REPLACE""",
+                BITPOS zeros 1""",
             ),
+            # A commit keeps only the last value of a key. With one destination, a pipeline would
+            # store a tenth of the small results, and each of the large ones, which fill a commit.
+            linear("BITOP XOR other:{1..20} s zeros"),
+            linear("COPY s other:{1..20} REPLACE"),
             *each(
                 constant,
                 """STRLEN s
@@ -236,9 +237,9 @@ SCENARIOS = [
         "500 strings of n bytes",
         prepare_large_strings,
         [
-            known(constant("TTL {one of 500}"), READS_ROW),
-            known(constant("KEYS *"), READS_ROW),
-            known(once(constant("DEL {100 of 500}")), READS_ROW),
+            constant("TTL {one of 500}"),
+            constant("KEYS *"),
+            once(constant("DEL {100 of 500}")),
         ],
         awaits_flush=True,
     ),

@@ -16,7 +16,6 @@ JOURNAL = "--mode=strong --placement=single"
 TAGGED = "--mode=strong --placement=tag"
 
 MERGES_TOMBSTONES = "replicas without a leader compare their tombstones in each read"
-READS_RECORD = "a value is stored in one piece with its key's metadata"
 
 
 def some(inputs: Inputs, count: int) -> list[str]:
@@ -117,7 +116,6 @@ SCENARIOS: list[Scenario[Store]] = [
             Feature(
                 "range of 10 without values",
                 lambda store, inputs: store.range(inputs.name(0), 10, keys_only=True),
-                known_growth=READS_RECORD,
             ),
             Feature("put", lambda store, inputs: store.put("k", inputs.text(inputs.n)), Job.LINEAR),
         ],
