@@ -152,7 +152,7 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    /// Whether the request may change data. Its outcome is then always delivered.
+    /// Whether the request may change data. Its outcome is then never replaced by a rejection.
     pub fn is_write(self) -> bool {
         !matches!(self, Self::Get | Self::Scan | Self::Range | Self::Internal)
     }

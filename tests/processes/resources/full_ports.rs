@@ -38,7 +38,7 @@ fn noise(bytes: usize) -> String {
     std::iter::repeat_with(|| random.alphanumeric()).take(bytes).collect()
 }
 
-/// A node with full caches, and with entries of 1 MB in the keyspace `large`.
+/// A node with full caches, and with entries of 1 MB in the keyspaces `large` and `db0`.
 fn full_node() -> Cluster {
     // Two of these tests in one process would run out of descriptors.
     run_alone();
@@ -58,6 +58,7 @@ fn full_node() -> Cluster {
         ::redis::cmd("SET").arg(&["first", "1"]).exec(&mut connection).ok()
     });
     run(&["-k", "large", "import", "-"], &lines(LARGE_KEYS, &noise(1_000_000)));
+    run(&["-k", "db0", "import", "-"], &lines(2, &noise(1_000_000)));
     run(&["import", "-"], &lines(6000, &noise(10_000)));
     block_on(async {
         let mut kv = KvClient::new(channel(cluster.node("n1")).await.unwrap());
@@ -150,7 +151,7 @@ impl Load {
 
     /// Makes a gRPC call, and reads only the first part of its response.
     fn call(&mut self, channel: Channel, method: &str, message: Bytes) {
-        let request = http::Request::post(format!("/kvorum.v1.Kv/{method}"))
+        let request = http::Request::post(format!("/kvorum.v1.{method}"))
             .header("content-type", "application/grpc")
             .body(tonic::body::Body::new(Full::new(message)));
         let served = Arc::clone(&self.served);
@@ -311,14 +312,32 @@ mod acceptance {
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn all_grpc_connections_send_the_largest_batches() {
-        load_grpc("BatchPut", &framed(&v1::BatchPutRequest { puts: puts().collect() }));
+        load_grpc("Kv/BatchPut", &framed(&v1::BatchPutRequest { puts: puts().collect() }));
     }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn all_grpc_connections_leave_the_largest_responses_unread() {
         let gets = (0..1000).map(|key| get("default", key)).collect();
-        load_grpc("BatchGet", &framed(&v1::BatchGetRequest { gets }));
+        load_grpc("Kv/BatchGet", &framed(&v1::BatchGetRequest { gets }));
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn all_grpc_connections_leave_the_largest_transactions_unread() {
+        let get =
+            |key: &'static str| v1::TransactOperation { key: key.into(), ..Default::default() };
+        let then = vec![get("0"), get("1")];
+        let request = v1::TransactRequest { keyspace: "db0".into(), then, ..Default::default() };
+        load_grpc("Strong/Transact", &framed(&request));
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn all_http_connections_leave_the_largest_transactions_unread() {
+        let body = r#"{"then": [{"get": {"key": "0"}}, {"get": {"key": "1"}}]}"#;
+        let head = "POST /v1/txn/db0 HTTP/1.1\r\nHost: localhost\r\nContent-Length";
+        load_http(format!("{head}: {}\r\n\r\n{body}", body.len()), HTTP_OK);
     }
 
     #[test]

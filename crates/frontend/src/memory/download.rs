@@ -72,6 +72,11 @@ impl Download {
         unread + bytes <= FREE_BYTES || self.charge.allowance.make_room(bytes, share)
     }
 
+    /// The same for the outcome of a write, which may use the memory that reads have to leave.
+    pub fn make_room_for_outcome(&self, bytes: usize) -> bool {
+        bytes <= SMALL_MESSAGE_BYTES || self.charge.allowance.make_room(bytes, Share::All)
+    }
+
     /// Counts the reply to a read, and returns whether it fits.
     #[must_use]
     pub fn try_add(&mut self, bytes: usize) -> bool {

@@ -35,6 +35,9 @@ use crate::{
 };
 use operations::{BaseLoad, Parts, Pending};
 
+/// A flush evaluates no further batch of a journal once its replies have this size.
+const FLUSH_REPLY_BYTES: usize = 4 << 20;
+
 impl Shard {
     /// Handles one input and appends the resulting effects to `out`.
     pub fn step(&mut self, now: Now, input: ShardInput, out: &mut impl Extend<ShardEffect>) {
@@ -51,12 +54,16 @@ impl Shard {
     }
 
     /// Sends the [batches](crate::ShardConfig::batches) that have been collected. Call it whenever
-    /// no further input is ready.
+    /// no further input is ready, and the shard [needs](Self::needs_flush) it. After large replies,
+    /// that can be again at once.
     pub fn flush(&mut self, out: &mut impl Extend<ShardEffect>) {
-        while self.parts.leader.state().has_scheduled() {
+        // A sole replica confirms its own term at once. Without a limit, this loop would build the
+        // replies to all queued reads before the caller could count or send any of them.
+        let mut bytes = 0;
+        while self.parts.leader.state().has_scheduled() && bytes < FLUSH_REPLY_BYTES {
             journals::run_scheduled(&mut self.parts.leader());
             self.run_all_queued();
-            out.extend(self.parts.cx.effects());
+            out.extend(self.parts.cx.effects().inspect(|effect| bytes += reply_bytes(effect)));
         }
         let batches = self.parts.cx.batches_mut();
         batches.sweep(|op| self.ops.get(op).is_some());
@@ -422,5 +429,15 @@ impl Shard {
             }
         }
         self.repair.advance(&mut parts.repair());
+    }
+}
+
+/// The size of the values in an effect, if it is a reply to a client.
+fn reply_bytes(effect: &ShardEffect) -> usize {
+    let ShardEffect::Reply { response, .. } = effect else { return 0 };
+    let record_bytes = response.record().map_or(0, |record| record.as_bytes().len());
+    match response {
+        ClientResponse::Outcome(outcome) => record_bytes + outcome.output_bytes(),
+        _ => record_bytes,
     }
 }

@@ -104,6 +104,28 @@ pub(crate) struct ShardLoop {
     waits: Waits,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Flushed {
+    Fully,
+    /// The shard has stopped after large replies, and has more to do.
+    Partly,
+}
+
+/// Lets the ports send replies, and waits until other threads have taken theirs. Only then do those
+/// count against the allowance. The wait is bounded, because this shard's batches wait too.
+async fn await_room_for_replies() {
+    const PAUSE: Duration = Duration::from_millis(1);
+    const MAX_PAUSES: usize = 100;
+
+    tokio::task::yield_now().await;
+    for _ in 0..MAX_PAUSES {
+        if !with(|this| this.mailbox().transit.is_full()) {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
 /// Runs `f` with this thread's loop.
 ///
 /// # Panics
@@ -163,7 +185,9 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     tokio::spawn(async move {
         loop {
             flush.notified().await;
-            with(ShardLoop::flush);
+            if with(ShardLoop::flush) == Flushed::Partly {
+                await_room_for_replies().await;
+            }
         }
     });
     tokio::spawn(async move {
@@ -492,9 +516,10 @@ impl ShardLoop {
         self.inputs.push_back(ShardInput::Durable(seq));
     }
 
-    fn flush(&mut self) {
+    fn flush(&mut self) -> Flushed {
         self.longest_turn.begin(self.shared.clock.elapsed());
         self.shard.flush(&mut self.effects);
+        let flushed = if self.shard.needs_flush() { Flushed::Partly } else { Flushed::Fully };
         // A journal's next entry leaves before the replies of its last, so that the replicas work
         // while this thread writes to the clients. Its record takes one more round of inputs.
         let is_reply = |effect: &mut ShardEffect| matches!(effect, ShardEffect::Reply { .. });
@@ -508,6 +533,7 @@ impl ShardLoop {
         self.perform();
         // A confirmation may have set a timer that is earlier than all others.
         self.run();
+        flushed
     }
 
     /// Ends a turn by posting its mail, in one batch per thread.

@@ -320,6 +320,7 @@ impl Sessions {
                 if has_read_data(&reply) && !unread.has_room_for(reply.weight) {
                     reject_unread(&mut reply);
                 }
+                drop_outcome_without_room(&mut reply, &unread.download);
                 unread.set(unread.weight + reply.weight);
             }
             self.counting.on_reply(counted, &reply.response, refusal, &session.client);
@@ -349,13 +350,14 @@ impl Sessions {
             reject_unread(reply);
             return None;
         }
+        drop_outcome_without_room(reply, &download);
         download.set(reply.weight);
         Some(download)
     }
 }
 
 /// Whether a reply may be replaced with a rejection. The outcome of an update may not, because the
-/// client must learn that it was applied.
+/// update may have been applied.
 fn has_read_data(reply: &Reply) -> bool {
     matches!(reply.response, ClientResponse::Value { .. } | ClientResponse::Page { .. })
 }
@@ -364,6 +366,23 @@ fn reject_unread(reply: &mut Reply) {
     let rejection = RequestError::new(FailureKind::Overloaded, Download::REFUSAL);
     reply.response = ClientResponse::Failed(rejection);
     reply.weight = weight(&reply.response);
+}
+
+/// Replaces the large outcome of a transaction or a compare-and-set if the node has no memory left
+/// for it. Its size is not known when the request is admitted, so many of them could otherwise
+/// exceed the allowance together.
+fn drop_outcome_without_room(reply: &mut Reply, download: &Download) {
+    if matches!(reply.kind, RequestKind::CompareAndSet | RequestKind::Transact)
+        && matches!(reply.response, ClientResponse::Outcome(_))
+        && !download.make_room_for_outcome(reply.weight)
+    {
+        // This must not be a rejection: the client would take an applied write for undone. A retry
+        // with the same id gets the outcome from its receipt.
+        let why = "the request may have been applied, but unread responses leave no memory for \
+                   its result; read them, or send fewer requests at a time";
+        reply.response = ClientResponse::Failed(RequestError::new(FailureKind::Indeterminate, why));
+        reply.weight = weight(&reply.response);
+    }
 }
 
 impl ShardLoop {

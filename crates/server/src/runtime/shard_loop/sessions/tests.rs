@@ -104,3 +104,31 @@ fn a_caller_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
     assert_eq!(call(RequestKind::CompareAndSet), (true, false));
     assert_eq!(call(RequestKind::Increment), (true, true), "the outcome counts as unread");
 }
+
+#[test]
+fn outcomes_beyond_the_allowance_become_indeterminate() {
+    let mut sessions = sessions();
+    let (sink, streamed) = mpsc::channel();
+    let stream = sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), client());
+    let mut replies = Vec::new();
+    let mut unread = Vec::new();
+    for _ in 0..64 {
+        let (sender, mut receiver) = oneshot::channel();
+        let call = sessions.open(Destination::Call(sender), client());
+        respond(&mut sessions, call, RequestKind::Transact);
+        let answer = receiver.try_recv().unwrap();
+        unread.push(answer.unread);
+        replies.push(answer.reply);
+        respond(&mut sessions, stream, RequestKind::Transact);
+        replies.push(streamed.recv().unwrap());
+    }
+    let mut delivered = 0;
+    for reply in replies {
+        match reply.response {
+            ClientResponse::Failed(error) => assert_eq!(error.kind, FailureKind::Indeterminate),
+            _ => delivered += 1,
+        }
+    }
+    // Each has 1 MiB, and the allowance is three eighths of 128 MiB.
+    assert!((36..=48).contains(&delivered), "{delivered} outcomes were kept");
+}
