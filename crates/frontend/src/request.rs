@@ -34,6 +34,8 @@ pub struct ApiRequest {
     /// For a scan: whether a client that knows no placements reads the partitions one by one, as
     /// old backup programs do.
     pub is_partitionwise: bool,
+    /// For a scan: whether a client that knows no pools has chosen the partition where it starts.
+    pub assumes_no_pools: bool,
     /// For a scan that follows the placement: as in [`RangeRead`].
     pub with_roots: bool,
     pub of_pages: bool,
@@ -68,6 +70,7 @@ impl ApiRequest {
             is_bulk: false,
             any_placement: false,
             is_partitionwise: false,
+            assumes_no_pools: false,
             with_roots: false,
             of_pages: false,
             pages_of: None,

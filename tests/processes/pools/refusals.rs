@@ -1,8 +1,10 @@
 //! The replications that a keyspace cannot get, and the changes that need a confirmation.
 
+use kvorum_wire::v1;
+
 use super::own_replication;
-use crate::harness::Cluster;
-use crate::placement::{assert_refused, json, run};
+use crate::harness::{Cluster, block_on};
+use crate::placement::{assert_refused, entries, json, run};
 
 const MAX_POOLS: usize = 15;
 
@@ -46,4 +48,32 @@ fn an_impossible_or_risky_replication_is_refused_before_anything_changes() {
     assert_refused(&cluster, "keyspace create last --replication 1", "at most 15 keyspaces");
     run(&cluster, "keyspace drop own1 --yes");
     run(&cluster, "keyspace create last --replication 1");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_scan_of_a_released_backup_gets_all_keys_or_a_refusal() {
+    let cluster = Cluster::of(&[&[], &[]], &["--partitions", "2", "--replication", "2"], None);
+    super::create(&cluster, "hashed", "--replication 1");
+    super::create(&cluster, "ordered", "--placement single --replication 1");
+    let only = json(&cluster, "keyspace show ordered")["partition"].as_u64().unwrap() as u32;
+    block_on(async {
+        let address = format!("http://{}", cluster.node("n1").client);
+        let mut kv = v1::kv_client::KvClient::connect(address).await.unwrap();
+        let mut count = async |keyspace: &str, partition, placement| {
+            let cursor = Some(v1::Cursor { partition, after: None, placement });
+            let keyspace = keyspace.into();
+            let timeout_ms = 40_000;
+            let request = v1::ScanRequest { keyspace, cursor, timeout_ms, ..Default::default() };
+            let mut pages = kv.scan(request).await?.into_inner();
+            let mut keys = 0;
+            while let Some(page) = pages.message().await? {
+                keys += page.rows.len();
+            }
+            Ok::<_, tonic::Status>(keys)
+        };
+        assert_eq!(count("hashed", 0, 0).await.unwrap(), entries().lines().count());
+        let refusal = count("ordered", only, 2 + only).await.unwrap_err();
+        assert!(refusal.message().contains("upgrade `kvctl`"), "{refusal}");
+    });
 }

@@ -151,6 +151,7 @@ impl Scan {
             timeout_ms: timeout_ms(timeout),
             asked_ms: None,
             any_placement: true,
+            knows_pools: true,
             roots: options.roots,
             pages: options.pages,
             pages_of: options.pages_of.clone(),

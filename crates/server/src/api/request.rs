@@ -75,6 +75,18 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
         );
         return Err(RequestError::new(FailureKind::Precondition, why));
     }
+    // Such a backup would file the keys under a partition that its readers never visit.
+    if request.assumes_no_pools
+        && let Some(first) = view.catalog.placement(keyspace).first_partition()
+        && view.layout.as_ref().is_some_and(|layout| !layout.hash_space().contains(first))
+    {
+        let why = format!(
+            "keyspace `{}` has its own replication, and this client could lose its keys in a \
+             backup; upgrade `kvctl` (in gRPC, begin without a cursor, or set `knows_pools`)",
+            request.keyspace
+        );
+        return Err(RequestError::new(FailureKind::Precondition, why));
+    }
     let mut operation = match request.operation {
         ClientOperation::Scan(mut page) if request.any_placement => {
             let placement = view.catalog.placement(keyspace);

@@ -349,7 +349,7 @@ class BatchPutResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Response, _Mapping]]] = ...) -> None: ...
 
 class ScanRequest(_message.Message):
-    __slots__ = ("keyspace", "prefix", "cursor", "limit", "keys_only", "level", "timeout_ms", "asked_ms", "any_placement", "roots", "pages", "pages_of")
+    __slots__ = ("keyspace", "prefix", "cursor", "limit", "keys_only", "level", "timeout_ms", "asked_ms", "any_placement", "roots", "pages", "pages_of", "knows_pools")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
@@ -362,6 +362,7 @@ class ScanRequest(_message.Message):
     ROOTS_FIELD_NUMBER: _ClassVar[int]
     PAGES_FIELD_NUMBER: _ClassVar[int]
     PAGES_OF_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_POOLS_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     prefix: bytes
     cursor: Cursor
@@ -374,7 +375,8 @@ class ScanRequest(_message.Message):
     roots: bool
     pages: bool
     pages_of: bytes
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: _Optional[bool] = ..., roots: _Optional[bool] = ..., pages: _Optional[bool] = ..., pages_of: _Optional[bytes] = ...) -> None: ...
+    knows_pools: bool
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: _Optional[bool] = ..., roots: _Optional[bool] = ..., pages: _Optional[bool] = ..., pages_of: _Optional[bytes] = ..., knows_pools: _Optional[bool] = ...) -> None: ...
 
 class Cursor(_message.Message):
     __slots__ = ("partition", "after", "placement")

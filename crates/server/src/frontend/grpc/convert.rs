@@ -141,6 +141,8 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
     let any_placement = scan.any_placement && scan.cursor.is_none();
     // No response has a cursor at the very beginning, so a client that only resumes never sends it.
     let is_partitionwise = !scan.any_placement && scan.cursor == Some(v1::Cursor::default());
+    let assumes_no_pools =
+        !scan.knows_pools && scan.cursor.as_ref().is_some_and(|cursor| cursor.after.is_none());
     let cursor = scan.cursor.unwrap_or_default();
     let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
     if longest > MAX_SCAN_BOUND {
@@ -177,6 +179,7 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
     );
     request.any_placement = any_placement;
     request.is_partitionwise = is_partitionwise;
+    request.assumes_no_pools = assumes_no_pools;
     request.with_roots = scan.roots;
     request.of_pages = scan.pages;
     request.pages_of = scan.pages_of;
