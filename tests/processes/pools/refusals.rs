@@ -53,7 +53,7 @@ fn an_impossible_or_risky_replication_is_refused_before_anything_changes() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_scan_of_a_released_backup_gets_all_keys_or_a_refusal() {
-    let cluster = Cluster::of(&[&[], &[]], &["--partitions", "2", "--replication", "2"], None);
+    let cluster = Cluster::bootstrap(2, &["--partitions", "2", "--replication", "2"], &[]);
     super::create(&cluster, "hashed", "--replication 1");
     super::create(&cluster, "ordered", "--placement single --replication 1");
     let only = json(&cluster, "keyspace show ordered")["partition"].as_u64().unwrap() as u32;
