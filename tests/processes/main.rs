@@ -20,8 +20,6 @@ mod journal;
 mod observability;
 mod placement;
 #[cfg(feature = "slow")]
-mod pools;
-#[cfg(feature = "slow")]
 mod ranges;
 mod redis;
 mod replication;

@@ -11,6 +11,8 @@ mod late_writes;
 mod levels;
 #[cfg(feature = "slow")]
 mod network_partition;
+#[cfg(feature = "slow")]
+mod pools;
 mod repair;
 #[cfg(feature = "slow")]
 mod retries;

@@ -1,5 +1,7 @@
 //! Drives a conversion from what the members announce, so it needs no client and no leader.
 
+pub(crate) mod relocation;
+
 use std::sync::Arc;
 
 use kvorum_cluster::{CatalogError, Cluster, ConversionPhase, Layout, LayoutMember};

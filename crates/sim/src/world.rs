@@ -22,7 +22,6 @@ mod strong;
 #[cfg(test)]
 mod tests;
 mod trouble;
-mod version_floor;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};

@@ -13,12 +13,11 @@ fn halves(low: &str, high: &str) -> v1::TopologyResponse {
     let node =
         |client: &str| v1::TopologyNode { client: client.into(), up: true, ..Default::default() };
     v1::TopologyResponse {
-        placements: Default::default(),
-        ranges: Default::default(),
         epoch: 1,
         partitions: 2,
         nodes: vec![node(low), node(high)],
         rows: vec![v1::TopologyRow { nodes: vec![0] }, v1::TopologyRow { nodes: vec![1] }],
+        ..Default::default()
     }
 }
 

@@ -182,12 +182,11 @@ async fn without_tls_a_token_reaches_no_endpoint_and_no_member_beyond_loopback()
     // This address reaches the member on this machine, but is not a loopback address.
     let remote = member.address.replace("127.0.0.1", "0.0.0.0");
     endpoint.topology(v1::TopologyResponse {
-        placements: Default::default(),
-        ranges: Default::default(),
         epoch: 1,
         partitions: 1,
         nodes: vec![v1::TopologyNode { client: remote.clone(), up: true, ..Default::default() }],
         rows: vec![v1::TopologyRow { nodes: vec![0] }],
+        ..Default::default()
     });
     let token = Credentials::new().token(AuthToken::new("kvt_1").unwrap());
     let config = |address: &str, credentials: &Credentials| {

@@ -5,7 +5,7 @@ use kvorum_ring::{PartitionId, PartitionTable, Partitions};
 use super::{LayoutError, MemberIndex};
 
 /// The preference list of each partition, as indices into the layout's members.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaTable {
     replicas: Vec<Vec<MemberIndex>>,
     fallbacks: Vec<Vec<MemberIndex>>,

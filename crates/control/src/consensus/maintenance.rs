@@ -11,9 +11,10 @@ use kvorum_record::NodeId;
 use super::leaders::{self, LeaderCheck};
 use super::peer_tls;
 use crate::context::Context;
+use crate::conversion::relocation;
 use crate::membership::candidate;
 use crate::topology::Topology;
-use crate::{MemberMeta, Note, conversion, relocation, truncation};
+use crate::{MemberMeta, Note, conversion, truncation};
 
 /// How long a voter may be down before it is replaced.
 const VOTER_DOWN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -526,7 +526,7 @@ fn the_truncation_of_ranges_ends_without_waiting_for_a_gossip_round() {
         }
         for shard in [0, 1].map(ShardIndex) {
             let progress = Progress::default();
-            let report = ConversionReport { shard, of: None, progress, highest };
+            let report = ConversionReport { shard, of: None, progress, highest, cleared: None };
             bench.input(n, ControlInput::ConversionReport(report));
         }
     }

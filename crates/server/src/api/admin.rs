@@ -14,7 +14,6 @@ mod monitor;
 mod paged;
 mod queues;
 mod ranges;
-mod replication;
 mod security;
 #[cfg(test)]
 mod tests;

@@ -114,6 +114,7 @@ mod tests {
     use kvorum_cluster::{ChangeId, Cluster, DEFAULT_KEYSPACE, KeyspaceChange, Mode};
     use kvorum_control::SavedState;
     use kvorum_record::NodeId;
+    use kvorum_ring::Placement;
 
     use super::*;
     use crate::codec::cluster::tests::cluster;

@@ -1,6 +1,8 @@
 //! The parts of a run that differ for a strong keyspace: its creation, the operator's truncations
 //! and growth from one node, and the checks after the faults.
 
+mod version_floor;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +14,8 @@ use kvorum_history::model::versioned::{Command, Output};
 use kvorum_node::Limits;
 use kvorum_ring::{PartitionId, Placement};
 
+use self::version_floor::Raises;
 use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
-use super::version_floor::Raises;
 use super::{Host, READY_TIMEOUT, World};
 use crate::config::sabotage::Sabotage;
 use crate::environment::event::{Event, HostIndex};

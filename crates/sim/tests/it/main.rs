@@ -13,7 +13,6 @@ mod growth;
 mod handoff;
 mod journal;
 mod placement;
-mod pools;
 mod recovery;
 mod repair;
 mod retries;

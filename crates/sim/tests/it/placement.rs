@@ -1,5 +1,7 @@
 //! Ranges show the acknowledged writes, conversions keep them, and each rule is needed.
 
+mod pools;
+
 use kvorum_cluster::Mode;
 use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{Coverage, PlacementScenario, SimConfig};

@@ -1,5 +1,7 @@
 //! Checks, starts and aborts the conversion of a keyspace. `kvorum-node` carries it out.
 
+mod replication;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +39,7 @@ impl ConversionReport {
 }
 
 /// Even an empty keyspace has to pass through the phases.
-pub(super) fn copy_duration_ms(bytes: u64) -> u64 {
+fn copy_duration_ms(bytes: u64) -> u64 {
     (1 + bytes.div_ceil(COPY_BYTES_PER_SECOND)) * 1000
 }
 
@@ -111,10 +113,7 @@ impl NodeHandle {
 
     /// Estimates the size of the copy that a change would start, and checks that it fits. `None` if
     /// it would start none. All members are asked, because this node may hold none of the keyspace.
-    pub(super) async fn check_copy(
-        &self,
-        change: &KeyspaceChange,
-    ) -> Result<Option<u64>, AdminError> {
+    async fn check_copy(&self, change: &KeyspaceChange) -> Result<Option<u64>, AdminError> {
         layout_of(&self.view())?;
         let Some(current) = self.snapshot.borrow().cluster.clone() else { return Ok(None) };
         let id = ChangeId { node: self.view().me, ticket: 0 };

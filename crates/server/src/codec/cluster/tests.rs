@@ -2,7 +2,7 @@ mod costs;
 
 use kvorum_cluster::{KeyspaceChange, Mode, Settings};
 use kvorum_record::Secret;
-use kvorum_ring::Placement;
+use kvorum_ring::{Placement, Replication};
 use prost::Message;
 
 use super::*;

@@ -28,7 +28,8 @@ pub(super) fn conversion(previous: &Catalog, catalog: &Catalog) {
         && let Some(keyspace) = previous.by_id(ended.keyspace)
     {
         let is_complete = catalog.by_id(keyspace.id).is_some()
-            && catalog.placement(keyspace.id) == ended.placement;
+            && catalog.placement(keyspace.id) == ended.placement
+            && catalog.pool(keyspace.id) == ended.pool;
         let outcome = if is_complete { "complete" } else { "aborted" };
         tracing::info!(keyspace = &*keyspace.name, "conversion {outcome}");
     }

@@ -201,7 +201,8 @@ impl Events {
             if before != keyspace || old.pair_bytes(id) != new.pair_bytes(id) {
                 add(name, "altered");
             }
-            if old.placement(id) != new.placement(id) {
+            let is_copied_to_pool = old.pool(id) != new.pool(id) && new.ranges(id).is_none();
+            if old.placement(id) != new.placement(id) || is_copied_to_pool {
                 add(name, "converted");
             } else if old.storage_id(id) != new.storage_id(id) {
                 add(name, "truncated");

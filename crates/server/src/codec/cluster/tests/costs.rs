@@ -11,7 +11,7 @@ use kvorum_control::{
     UpgradeHold,
 };
 use kvorum_record::Secret;
-use kvorum_ring::Placement;
+use kvorum_ring::{Placement, Replication};
 use kvorum_vclock::Timestamp;
 use prost::Message;
 

@@ -1,6 +1,7 @@
 //! The replications that a keyspace cannot get, and the changes that need a confirmation.
 
 use kvorum_wire::v1;
+use tonic::transport::Endpoint;
 
 use super::own_replication;
 use crate::harness::{Cluster, block_on};
@@ -59,7 +60,8 @@ fn the_scan_of_a_released_backup_gets_all_keys_or_a_refusal() {
     let only = json(&cluster, "keyspace show ordered")["partition"].as_u64().unwrap() as u32;
     block_on(async {
         let address = format!("http://{}", cluster.node("n1").client);
-        let mut kv = v1::kv_client::KvClient::connect(address).await.unwrap();
+        let channel = Endpoint::from_shared(address).unwrap().connect().await.unwrap();
+        let mut kv = v1::kv_client::KvClient::new(channel);
         let mut count = async |keyspace: &str, partition, placement| {
             let cursor = Some(v1::Cursor { partition, after: None, placement });
             let keyspace = keyspace.into();

@@ -7,8 +7,8 @@ use kvorum_cluster::{Cluster, ExclusionReason, Layout, PoolId, Relocation};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::Replication;
 
-use super::topology::Topology;
 use crate::ConversionStatus;
+use crate::topology::Topology;
 
 /// The progress of a change of one keyspace's replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl RelocationPhase {
 }
 
 impl RelocationStatus {
-    pub(super) fn of(topo: Topology<'_>, current: &Cluster, keyspace: KeyspaceId) -> Option<Self> {
+    pub(crate) fn of(topo: Topology<'_>, current: &Cluster, keyspace: KeyspaceId) -> Option<Self> {
         let layout = current.layout.as_ref()?;
         let catalog = &current.catalog;
         let relocation = catalog.relocation(keyspace);
@@ -91,7 +91,7 @@ impl RelocationStatus {
     }
 
     /// The line for `kvctl status`. A conversion has its own.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<String> {
         let progress = match &self.phase {
             RelocationPhase::Copying(_) => return None,
             RelocationPhase::Moving { moves_left } => format!("{moves_left} moves are left"),
@@ -113,7 +113,7 @@ impl RelocationStatus {
 }
 
 /// The copies of a keyspace that no relocation deletes, each with its remedy.
-pub(super) fn lasting_copies(
+pub(crate) fn lasting_copies(
     topo: Topology<'_>,
     current: &Cluster,
     keyspace: KeyspaceId,
@@ -143,7 +143,7 @@ pub(super) fn lasting_copies(
 }
 
 /// The decision that ends the finished relocations, if there are any.
-pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
+pub(crate) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
     let layout = current.layout.as_ref()?;
     let mut finished = Vec::new();
     for (keyspace, relocation) in current.catalog.relocations() {

@@ -8,9 +8,9 @@ use kvorum_cluster::KeyspaceChange;
 use kvorum_control::ClusterChange;
 use kvorum_vclock::Timestamp;
 
-use super::World;
-use super::strong::KEYSPACE;
+use super::KEYSPACE;
 use crate::environment::event::{Event, HostIndex};
+use crate::world::World;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Each floor is this much higher than the last, which is longer than receipts are kept.
@@ -18,16 +18,16 @@ const STEP_MS: u64 = 3_600_000;
 
 /// The requested floors by ticket, each with the time of its request.
 #[derive(Default)]
-pub(super) struct Raises(BTreeMap<u64, (u64, Duration)>);
+pub(in crate::world) struct Raises(BTreeMap<u64, (u64, Duration)>);
 
 impl World {
-    pub(super) fn schedule_floor_raise(&mut self) {
+    pub(in crate::world) fn schedule_floor_raise(&mut self) {
         let pause = self.strong_run().random.millis(100, 2500);
         self.env.after(pause, Event::RaiseFloor);
     }
 
     /// Raises the floor through a random node, and schedules the next raise.
-    pub(super) fn submit_floor_raise(&mut self) {
+    pub(in crate::world) fn submit_floor_raise(&mut self) {
         if self.env.faults_ended {
             return;
         }
@@ -39,7 +39,7 @@ impl World {
         self.schedule_floor_raise();
     }
 
-    pub(super) fn raise_floor(&mut self, host: HostIndex) {
+    pub(in crate::world) fn raise_floor(&mut self, host: HostIndex) {
         let now = self.env.now;
         let run = self.strong_run();
         let (ticket, lead_ms) = (run.random.next(), STEP_MS * (run.raises.0.len() as u64 + 1));
@@ -53,7 +53,7 @@ impl World {
     }
 
     /// Reports a raise as complete when the server would.
-    pub(super) fn poll_floor_raise(&mut self, host: HostIndex, ticket: u64) {
+    pub(in crate::world) fn poll_floor_raise(&mut self, host: HostIndex, ticket: u64) {
         let Some(process) = &self.hosts[host].process else { return };
         let agreed = self.env.agreement.acknowledged(ticket);
         let is_complete =

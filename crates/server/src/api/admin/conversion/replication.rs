@@ -8,8 +8,8 @@ use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, Proposal};
 use kvorum_frontend::Right;
 use tokio::time::Instant;
 
-use super::conversion::copy_duration_ms;
-use super::{Action, Admin, AdminError, NodeHandle};
+use super::copy_duration_ms;
+use crate::api::admin::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::runtime::control_loop::{ControlEvent, RelocationState};
 
 /// A keyspace and the change of its replicas, as of one cluster state.
@@ -90,7 +90,7 @@ impl NodeHandle {
         name: &str,
         copied_bytes: Option<u64>,
     ) -> Result<ReplicationReport, AdminError> {
-        super::layout_of(&self.view())?;
+        layout_of(&self.view())?;
         let state = self.ask(|reply| ControlEvent::Relocation(name.into(), reply)).await?;
         let missing = || ChangeError::from(CatalogError::missing(name));
         let state = state.ok_or_else(missing)?;
