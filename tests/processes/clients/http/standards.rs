@@ -1,5 +1,6 @@
 //! What RFC 9110, RFC 9112 and the clients of server-sent events expect.
 
+use std::io::ErrorKind;
 use std::net::Shutdown;
 
 use serde_json::json;
@@ -55,7 +56,10 @@ fn messages_follow_rfc_9112() {
     ] {
         let mut http = Connection::to(cluster.node("n1"));
         http.write(&request);
-        http.0.get_ref().shutdown(Shutdown::Write).unwrap();
+        // The node may have answered and closed already.
+        if let Err(error) = http.0.get_ref().shutdown(Shutdown::Write) {
+            assert_eq!(error.kind(), ErrorKind::NotConnected);
+        }
         assert_eq!(http.receive_head().status, status, "{request}");
     }
     let refused = Connection::to(cluster.node("n1")).ask("POST kv/default/k", &[], "").expect(405);

@@ -141,6 +141,11 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
             Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
         ] {
             bench.peer(2, message);
+            if partition != 0 {
+                // An unknown partition may be in a pool that this node has yet to hear of.
+                assert_eq!(bench.sent(), []);
+                bench.wait(ms(5010));
+            }
             assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
         }
         bench.assert_idle();
