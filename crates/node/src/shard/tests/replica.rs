@@ -141,12 +141,15 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
             Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
         ] {
             bench.peer(2, message);
-            if partition != 0 {
-                // An unknown partition may be in a pool that this node has yet to hear of.
-                assert_eq!(bench.sent(), []);
-                bench.wait(ms(5010));
+            if partition == 0 {
+                assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
+                continue;
             }
-            assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
+            // An unknown partition may be in a pool that this node has yet to hear of, so the
+            // request is parked until its timeout.
+            assert_eq!(bench.sent(), []);
+            bench.wait(ms(5010));
+            assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Overloaded));
         }
         bench.assert_idle();
     }
