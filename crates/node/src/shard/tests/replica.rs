@@ -148,6 +148,7 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
             // An unknown partition may be in a pool that this node has yet to hear of, so the
             // request is parked until its timeout.
             assert_eq!(bench.sent(), []);
+            assert_eq!(bench.reports(), [Report::RowChanged { known_by: NodeId(2) }]);
             bench.wait(ms(5010));
             assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Overloaded));
         }
