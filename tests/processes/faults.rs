@@ -15,3 +15,5 @@ mod restarting;
 #[cfg(feature = "slow")]
 mod rolling;
 mod stopping;
+#[cfg(feature = "slow")]
+mod unreachable;
