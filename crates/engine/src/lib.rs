@@ -12,18 +12,14 @@ use std::ops::{Bound, Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kvorum_cluster::StoreError;
 use kvorum_node::{ChangePage, LogSeq, Page, Phases, Rows, ScanPage, ScanSince};
 use kvorum_record::{KeyRange, KeyspaceId, Openings, Record, ShardIndex, StoredKey};
 
 pub use figure::{Figure, FigureKind, Number, Unit};
 pub use kvorum_lsm::Space;
-pub use lsm::LsmEngine;
 pub use memory::MemoryEngine;
 pub use shares::{MIN_MEMORY, Shares};
-#[cfg(feature = "sled")]
-pub use sled::SledEngine;
 
 /// The changes that a shard appends in one turn of its event loop, in sequence order.
 #[derive(Debug)]
@@ -220,24 +216,14 @@ pub trait Engine: Send + Sync {
         Err(StoreError::Io("this storage engine has no baselines".to_owned()))
     }
 
-    /// Deletes all data of a keyspace, and returns whether there was any. May block. Only writes
-    /// that were already in flight may still reach the keyspace. On return, the deletion is as
-    /// durable as any other write; if interrupted, it may be partial.
-    ///
-    /// # Errors
-    /// The data may not have been deleted, or not durably.
-    fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError>;
-
     /// Deletes all keys in these ranges, and returns whether there were any. May block. A range may
     /// span partitions, and empty ranges cost no write. Writes to a range during the call may or
     /// may not be deleted. On return, the deletion is as durable as any other write; if
     /// interrupted, it may be partial.
     ///
     /// # Errors
-    /// The data may not have been deleted, or not durably. The default implementation always fails.
-    fn drop_ranges(&self, _ranges: &[KeyRange]) -> Result<bool, StoreError> {
-        Err(StoreError::Io("this storage engine cannot delete key ranges".to_owned()))
-    }
+    /// The data may not have been deleted, or not durably.
+    fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError>;
 
     /// Reclaims the space of deleted, overwritten and expired data now, as far as the free disk
     /// space allows. Blocks until it is done.
@@ -416,9 +402,9 @@ impl EngineKind {
         let subdirectory = opening.directory.join(self.to_string());
         let opening = Opening { directory: &subdirectory, ..opening };
         match self {
-            Self::Lsm => Ok(Arc::new(LsmEngine::open_with(opening, lsm)?)),
+            Self::Lsm => Ok(Arc::new(lsm::LsmEngine::open(opening, lsm)?)),
             #[cfg(feature = "sled")]
-            Self::Sled => Ok(Arc::new(SledEngine::open(opening)?)),
+            Self::Sled => Ok(Arc::new(sled::SledEngine::open(opening)?)),
             #[cfg(not(feature = "sled"))]
             Self::Sled => Err(StoreError::Io(
                 "this build has no sled engine; choose --engine lsm or memory".to_owned(),
@@ -426,13 +412,6 @@ impl EngineKind {
             Self::Memory => Ok(Arc::new(MemoryEngine::default())),
         }
     }
-}
-
-/// The range of all keys of a keyspace.
-fn keyspace_range(keyspace: KeyspaceId) -> KeyRange {
-    let prefix = |id: u32| Bytes::copy_from_slice(&id.to_be_bytes());
-    let end = keyspace.0.checked_add(1).map(prefix);
-    KeyRange { start: prefix(keyspace.0), after_start: false, end }
 }
 
 /// The bounds of a range, or `None` if it is empty. A peer may send an inverted range, on which

@@ -38,7 +38,7 @@ use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::{FailureCause, LsmOptions, Shares, SnapshotGet, bounds, keyspace_range};
+use crate::{FailureCause, LsmOptions, Shares, SnapshotGet, bounds};
 
 /// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -60,7 +60,7 @@ const L0_SLOW: usize = 16;
 const MISSES_PER_FILL: u64 = 16;
 
 /// The default engine: `kvorum-lsm` with a hot-record cache.
-pub struct LsmEngine {
+pub(crate) struct LsmEngine {
     db: Db,
     durability: kvorum_lsm::Durability,
     hot: Arc<HotRecords>,
@@ -164,11 +164,7 @@ impl LsmEngine {
     ///
     /// # Errors
     /// The store is corrupt, in use, unreadable or unwritable. The message suggests a remedy.
-    pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
-        Self::open_with(opening, LsmOptions::default())
-    }
-
-    pub(crate) fn open_with(opening: Opening<'_>, lsm: LsmOptions) -> Result<Self, StoreError> {
+    pub(crate) fn open(opening: Opening<'_>, lsm: LsmOptions) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
         let reports = Arc::new(Reports::new(Arc::clone(&completions)));
         let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
@@ -445,10 +441,6 @@ impl Engine for LsmEngine {
         page.resume_after = found.resume_after.map(parse_key).transpose()?;
         page.examined_bytes = found.examined_bytes;
         Ok(page)
-    }
-
-    fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        self.drop_ranges(&[keyspace_range(keyspace)])
     }
 
     fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {

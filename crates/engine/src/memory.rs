@@ -8,11 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use kvorum_cluster::StoreError;
 use kvorum_node::{Page, ScanPage, ScanSince};
-use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
+use kvorum_record::{KeyRange, Record, StoredKey};
 
-use super::{
-    Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, fill_scan_page, keyspace_range,
-};
+use super::{Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, fill_scan_page};
 
 /// Number of keys removed per lock acquisition.
 const DROP_BATCH_KEYS: usize = 256;
@@ -103,10 +101,6 @@ impl Engine for MemoryEngine {
             }
         }
         Submitted::Durable
-    }
-
-    fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        self.drop_ranges(&[keyspace_range(keyspace)])
     }
 
     fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {

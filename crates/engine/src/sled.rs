@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvorum_cluster::StoreError;
 use kvorum_node::{Page, ScanPage, ScanSince};
-use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
+use kvorum_record::{KeyRange, Record, StoredKey};
 
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, FailureCause, Opening, Submitted,
-    TryGet, bounds, fill_page, fill_scan_page, keyspace_range,
+    TryGet, bounds, fill_page, fill_scan_page,
 };
 
 /// Number of keys removed per batch.
@@ -39,7 +39,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const FLUSH_INTERVAL_MS: u64 = 500;
 
 /// An engine based on sled 0.34, with group commit.
-pub struct SledEngine {
+pub(crate) struct SledEngine {
     db: ::sled::Db,
     queue: Arc<Queue>,
     log_thread: Mutex<Option<JoinHandle<()>>>,
@@ -100,7 +100,7 @@ impl SledEngine {
     ///
     /// # Errors
     /// The tree cannot be opened.
-    pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
+    pub(crate) fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, completions, .. } = opening;
         let flush_every_ms = (durability == Durability::Interval).then_some(FLUSH_INTERVAL_MS);
         let settings = ::sled::Config::new()
@@ -202,10 +202,6 @@ impl Engine for SledEngine {
         self.queue.state().batches.push(batch);
         self.queue.filled.notify_one();
         Submitted::Pending
-    }
-
-    fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        self.drop_ranges(&[keyspace_range(keyspace)])
     }
 
     fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {

@@ -165,13 +165,14 @@ fn dropping_a_keyspace_leaves_its_neighbours_intact() {
             assert!(whole(&*engine, id), "{kind}");
         }
         let before = engine.size_bytes();
-        assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(true), "{kind}");
-        assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(false), "a second drop finds nothing");
-        assert_eq!(engine.drop_keyspace(KeyspaceId(5)), Ok(false));
-        assert_eq!(engine.drop_keyspace(KeyspaceId(last)), Ok(true));
+        let drop_keyspace = |id| engine.drop_ranges(&[KeyRange::of_storage_ids(id..=id)]);
+        assert_eq!(drop_keyspace(7), Ok(true), "{kind}");
+        assert_eq!(drop_keyspace(7), Ok(false), "a second drop finds nothing");
+        assert_eq!(drop_keyspace(5), Ok(false));
+        assert_eq!(drop_keyspace(last), Ok(true));
         // A write that was in flight during the drop.
         store(&*engine, &reports, 6, vec![(in_keyspace(7, 1), record(2, "late"))]);
-        assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(true));
+        assert_eq!(drop_keyspace(7), Ok(true));
         for id in [7, last] {
             assert!(empty(&*engine, id), "{kind}");
             for partition in 0..3 {

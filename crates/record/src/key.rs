@@ -2,6 +2,7 @@
 //! a contiguous range in every engine.
 
 use core::fmt;
+use core::ops::RangeInclusive;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kvorum_ring::PartitionId;
@@ -150,6 +151,14 @@ impl KeyRange {
         start.put_u16(partition.0);
         let end = successor_of_prefix(&start[..4]);
         Self { start: start.freeze(), after_start: false, end }
+    }
+
+    /// All keys under these storage ids.
+    #[must_use]
+    pub fn of_storage_ids(ids: RangeInclusive<u32>) -> Self {
+        let prefix = |id: u32| Bytes::copy_from_slice(&id.to_be_bytes());
+        let end = ids.end().checked_add(1).map(prefix);
+        Self { start: prefix(*ids.start()), after_start: false, end }
     }
 
     /// Whether the range ends before it starts. Engines reject such a range, some by panicking.

@@ -90,7 +90,7 @@ fn open_with(
         completions: Arc::clone(&journal) as Arc<dyn Completions>,
         damaged: &[],
     };
-    LsmEngine::open(opening).map(|engine| (engine, journal))
+    LsmEngine::open(opening, LsmOptions::default()).map(|engine| (engine, journal))
 }
 
 fn open(directory: &Path) -> (LsmEngine, Arc<Journal>) {
@@ -576,7 +576,7 @@ fn only_readers_that_ask_get_the_summary_of_a_large_row() {
     submit(&engine, 1, vec![(row_key.clone(), whole.clone()), (page_key.clone(), whole.clone())]);
     journal.wait(1);
     for _place in ["memtable", "value table"] {
-        let mut scan = ScanSince::new(keyspace_range(KeyspaceId(1)), 0, 1 << 20);
+        let mut scan = ScanSince::new(KeyRange::of_storage_ids(1..=1), 0, 1 << 20);
         assert!(engine.scan_since(&scan).unwrap().rows.iter().all(|(_, found)| *found == whole));
         scan.allows_summaries = true;
         let expected = [(row_key.clone(), summary.clone()), (page_key.clone(), whole.clone())];

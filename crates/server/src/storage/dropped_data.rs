@@ -8,7 +8,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use kvorum_cluster::{Catalog, ConversionPhase};
 use kvorum_record::KeyRange;
 use tokio::sync::watch;
@@ -62,7 +61,8 @@ impl DroppedData {
 async fn follow(engine: Arc<dyn Engine>, mut retired: watch::Receiver<Retired>, again: Duration) {
     let (mut is_second_pass, mut has_logged) = (false, false);
     loop {
-        let ranges: Vec<KeyRange> = retired.borrow_and_update().iter().map(keys_of).collect();
+        let ranges: Vec<KeyRange> =
+            retired.borrow_and_update().iter().cloned().map(KeyRange::of_storage_ids).collect();
         let engine = Arc::clone(&engine);
         let removed = tokio::task::spawn_blocking(move || engine.drop_ranges(&ranges)).await;
         // This fails only on a panic, which has already been reported.
@@ -85,13 +85,6 @@ async fn follow(engine: Arc<dyn Engine>, mut retired: watch::Receiver<Retired>, 
             () = tokio::time::sleep(again), if !is_done => true,
         };
     }
-}
-
-/// The stored keys under a range of storage ids.
-fn keys_of(ids: &RangeInclusive<u32>) -> KeyRange {
-    let prefix = |id: u32| Bytes::copy_from_slice(&id.to_be_bytes());
-    let end = ids.end().checked_add(1).map(prefix);
-    KeyRange { start: prefix(*ids.start()), after_start: false, end }
 }
 
 #[cfg(test)]
