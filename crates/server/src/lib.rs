@@ -17,7 +17,6 @@ mod host;
 mod net;
 mod report;
 
-pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
 pub use wiring::built_in::Serving;

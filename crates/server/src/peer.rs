@@ -3,7 +3,7 @@
 pub(crate) mod acceptor;
 mod call;
 pub(crate) mod centres;
-pub mod cluster_key;
+pub(crate) mod cluster_key;
 pub(crate) mod compression;
 pub(crate) mod control_lane;
 pub(crate) mod credentials;

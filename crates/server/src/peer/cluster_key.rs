@@ -11,7 +11,7 @@ const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// A key that every member of a cluster must have.
 #[derive(Clone, PartialEq, Eq)]
-pub struct ClusterKey(pub(crate) [u8; 32]);
+pub(crate) struct ClusterKey(pub(crate) [u8; 32]);
 
 impl fmt::Debug for ClusterKey {
     /// Omits the key.
@@ -45,16 +45,11 @@ pub enum ClusterKeyError {
 }
 
 impl ClusterKey {
-    /// Reads a key: the first, if the file holds several. Also returns a warning if users other
-    /// than the owner can access the file.
+    /// Reads all keys in a file; there is at least one. Also returns a warning if users other than
+    /// the owner can access the file.
     ///
     /// # Errors
     /// The file cannot be read or does not contain a valid key.
-    pub fn read(path: &Path) -> Result<(Self, Option<String>), ClusterKeyError> {
-        Self::read_all(path).map(|(mut keys, warning)| (keys.swap_remove(0), warning))
-    }
-
-    /// As [`Self::read`], for all keys in the file. There is at least one.
     pub(crate) fn read_all(path: &Path) -> Result<(Vec<Self>, Option<String>), ClusterKeyError> {
         let unreadable = |source| ClusterKeyError::Read { path: path.to_owned(), source };
         let text = kvorum_textfile::read_to_string(path, MAX_FILE_BYTES).map_err(unreadable)?;
@@ -83,7 +78,7 @@ mod tests {
         std::fs::write(&path, text).unwrap();
         let message =
             |error: ClusterKeyError| error.to_string().replace(path.to_str().unwrap(), "FILE");
-        ClusterKey::read(&path).map(|(key, _)| key.0).map_err(message)
+        ClusterKey::read_all(&path).map(|(keys, _)| keys[0].0).map_err(message)
     }
 
     #[test]
@@ -120,14 +115,14 @@ mod tests {
             let error = read(&text).unwrap_err();
             assert!(error.contains(message) && error.contains("openssl rand -hex 32"), "{error}");
         }
-        let error = ClusterKey::read(Path::new("/nowhere/key")).unwrap_err().to_string();
+        let error = ClusterKey::read_all(Path::new("/nowhere/key")).unwrap_err().to_string();
         assert!(
             error.starts_with(
                 "cannot read the cluster key /nowhere/key (--cluster-key-file): No such"
             ),
             "{error}"
         );
-        let error = ClusterKey::read(Path::new("/")).unwrap_err().to_string();
+        let error = ClusterKey::read_all(Path::new("/")).unwrap_err().to_string();
         assert!(error.starts_with("cannot read the cluster key / "), "{error}");
     }
 
@@ -138,7 +133,7 @@ mod tests {
         std::fs::write(&path, "ab".repeat(32)).unwrap();
         let warning = |mode| {
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-            ClusterKey::read(&path).unwrap().1
+            ClusterKey::read_all(&path).unwrap().1
         };
         assert_eq!(warning(0o600), None);
         assert!(warning(0o640).unwrap().contains("(mode 640): chmod 600 "));

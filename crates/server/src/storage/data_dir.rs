@@ -146,37 +146,37 @@ pub enum DataDirError {
 /// A node's persistent identity, stored in `identity.toml`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Identity {
+pub(crate) struct Identity {
     format: u32,
     node: String,
     /// The engine that the data was written with.
-    pub engine: String,
+    pub(crate) engine: String,
     /// Number of times that the node has been started.
-    pub boot: u64,
+    pub(crate) boot: u64,
     /// The id of the store, which is also recorded in the store's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub store: Option<String>,
+    pub(crate) store: Option<String>,
     /// If the node is recovering from possible data loss, the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub in_doubt: Option<String>,
+    pub(crate) in_doubt: Option<String>,
     /// Whether the store was created empty in place of a lost one, and has not finished resyncing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_blank: bool,
+    pub(crate) is_blank: bool,
     /// Corrupt tables that have yet to be set aside.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub damaged: Vec<String>,
+    pub(crate) damaged: Vec<String>,
     /// The OS boot id under which the last process ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<String>,
+    pub(crate) machine: Option<String>,
     /// The kind of crash in which the last process could lose acknowledged writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lossy: Option<Lossy>,
+    pub(crate) lossy: Option<Lossy>,
     /// Whether the last process made all writes durable before it exited.
     #[serde(default)]
-    pub stopped_cleanly: bool,
+    pub(crate) stopped_cleanly: bool,
     /// The id of this directory, to which the node's votes are tied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub directory: Option<String>,
+    pub(crate) directory: Option<String>,
     /// The partitions in which corrupt blocks were dropped. Only in format 9.
     #[serde(default, skip_serializing_if = "LostKeys::is_empty")]
     pub(crate) lost_keys: LostKeys,
@@ -187,7 +187,7 @@ pub struct Identity {
 
 impl Identity {
     /// Takes the identity of a node whose data is lost, and whose last known boot count is `boot`.
-    pub fn take_over(&mut self, node: NodeId, boot: u64) {
+    pub(crate) fn take_over(&mut self, node: NodeId, boot: u64) {
         (self.node, self.boot) = (node.to_string(), boot);
         self.in_doubt = Some("it took the place of a node whose data directory is lost".to_owned());
         self.is_blank = true;
@@ -195,13 +195,13 @@ impl Identity {
 
     /// The node's id.
     #[must_use]
-    pub fn node(&self) -> NodeId {
+    pub(crate) fn node(&self) -> NodeId {
         NodeId(u64::from_str_radix(&self.node, 16).expect("checked when it was read"))
     }
 
     /// The id of the data directory, or 0 if it has none yet.
     #[must_use]
-    pub fn directory(&self) -> DirectoryId {
+    pub(crate) fn directory(&self) -> DirectoryId {
         let digits = self.directory.as_deref().unwrap_or_default();
         DirectoryId(u64::from_str_radix(digits, 16).unwrap_or(0))
     }
@@ -254,7 +254,7 @@ impl DataDir {
 
     /// The path of the directory.
     #[must_use]
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
@@ -279,7 +279,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file is unreadable, corrupt or in an unsupported format.
-    pub fn identity(&self) -> Result<Option<Identity>, DataDirError> {
+    pub(crate) fn identity(&self) -> Result<Option<Identity>, DataDirError> {
         let name = "identity.toml";
         let Some(bytes) = self.read(name)? else { return Ok(None) };
         let text =
@@ -298,7 +298,7 @@ impl DataDir {
 
     /// The identity of a new node.
     #[must_use]
-    pub fn new_identity(node: NodeId, engine: String) -> Identity {
+    pub(crate) fn new_identity(node: NodeId, engine: String) -> Identity {
         Identity {
             format: ROLLBACK_FORMAT,
             node: node.to_string(),
@@ -321,7 +321,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save_identity(&self, identity: &Identity) -> Result<(), DataDirError> {
+    pub(crate) fn save_identity(&self, identity: &Identity) -> Result<(), DataDirError> {
         let name = "identity.toml";
         // The format never decreases, even if `identity` was read before it was raised.
         let saved = self.identity().ok().flatten().map_or(0, |saved| saved.format);
@@ -344,7 +344,10 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be read or written.
-    pub fn change_identity(&self, change: impl FnOnce(&mut Identity)) -> Result<(), DataDirError> {
+    pub(crate) fn change_identity(
+        &self,
+        change: impl FnOnce(&mut Identity),
+    ) -> Result<(), DataDirError> {
         let _whole =
             self.changing_identity.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let missing = || self.corrupt_file("identity.toml", "it is missing");
@@ -357,7 +360,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file is unreadable or corrupt.
-    pub fn state(&self) -> Result<SavedState, DataDirError> {
+    pub(crate) fn state(&self) -> Result<SavedState, DataDirError> {
         let name = "cluster.state";
         let Some(content) = self.checked(name)? else { return Ok(SavedState::default()) };
         let state = v1::SavedState::decode(&content[..])
@@ -374,7 +377,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save_state(&self, state: &SavedState) -> io::Result<()> {
+    pub(crate) fn save_state(&self, state: &SavedState) -> io::Result<()> {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
@@ -403,7 +406,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file is unreadable or corrupt.
-    pub fn ceiling(&self) -> Result<Timestamp, DataDirError> {
+    pub(crate) fn ceiling(&self) -> Result<Timestamp, DataDirError> {
         let name = "clock.ceiling";
         let Some(content) = self.checked(name)? else { return Ok(Timestamp::MIN) };
         let bits = <[u8; 8]>::try_from(&content[..])
@@ -415,7 +418,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
+    pub(crate) fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
         self.replace("clock.ceiling", &with_checksum(&ceiling.to_bits().to_be_bytes()))
     }
 

@@ -80,7 +80,7 @@ pub(crate) fn account(why: &str) -> String {
 /// The kind of unclean shutdown that can lose acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Lossy {
+pub(crate) enum Lossy {
     /// A machine crash.
     Machine,
     /// A process crash.
