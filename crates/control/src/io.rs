@@ -210,8 +210,6 @@ pub enum ControlInput {
         /// Its addresses, each as `IP:PORT`.
         addresses: Vec<Address>,
     },
-    /// This node is leaving permanently, so peers should not treat it as failed.
-    Leave,
     /// The size of the store, in bytes.
     StoreSize(u64),
     /// The node's current load.

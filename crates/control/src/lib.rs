@@ -241,10 +241,6 @@ impl Control {
                 consensus.changes_mut().push(ticket, *proposal, timeout, cx);
             }
             ControlInput::SeedResolved { seed, addresses } => self.seed_resolved(seed, addresses),
-            ControlInput::Leave => {
-                self.gossip(Input::Leave);
-                return self.cx.flush(out);
-            }
             ControlInput::ConversionReport(report) => {
                 if !self.record_conversion(report) {
                     return;

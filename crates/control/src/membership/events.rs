@@ -86,7 +86,7 @@ impl EventLog {
 
     /// The number of events of each [kind](EVENT_KINDS).
     #[must_use]
-    pub fn counts(&self) -> [u64; EVENT_KINDS.len()] {
+    pub(crate) fn counts(&self) -> [u64; EVENT_KINDS.len()] {
         self.counts
     }
 

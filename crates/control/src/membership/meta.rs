@@ -204,8 +204,7 @@ fn about(value: &[u8]) -> Option<About> {
     let weight = u32::try_from(reader.number().ok()?).ok()?;
     let actor = ActorId(u64::from_be_bytes(<[u8; 8]>::decode(&mut reader).ok()?));
     let (since_ms, began_ms) = (reader.number().ok()?, reader.number().ok()?);
-    // Earlier versions omit this field.
-    let joins = reader.number().is_ok_and(|joins| joins > 0);
+    let joins = reader.number().ok()? > 0;
     Some(About { weight, joins, process: Process { since_ms, began_ms, actor } })
 }
 
@@ -239,8 +238,7 @@ fn load(value: &[u8]) -> Option<Load> {
     let (operations, queue_us) = (next()?, next()?);
     let mut permille = || u32::try_from(next()?).ok().map(|permille| permille.min(1000));
     let (disk_permille, memory_permille) = (permille()?, permille()?);
-    // Earlier versions omit this field.
-    let disk_bytes = next().unwrap_or(0);
+    let disk_bytes = next()?;
     Some(Load { operations, queue_us, disk_permille, memory_permille, disk_bytes })
 }
 

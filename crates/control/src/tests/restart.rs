@@ -105,19 +105,3 @@ fn a_failed_request_speeds_up_failure_detection() {
     };
     assert!(down_after(true) + Duration::from_millis(500) < down_after(false));
 }
-
-#[test]
-fn a_node_that_leaves_is_not_marked_down() {
-    let mut bench = bootstrapped();
-    let (now, mut effects) = (bench.now(), Vec::new());
-    bench.at(3).control.handle(now, ControlInput::Leave, &mut effects);
-    for effect in effects {
-        if let ControlEffect::Send { to, message } = effect {
-            let n = if to == address(1) { 1 } else { 2 };
-            bench.input(n, ControlInput::Message(message));
-        }
-    }
-    bench.kill(3);
-    bench.run(seconds(10));
-    assert_eq!(bench.at(1).view().members[&NodeId(3)].state, State::Left);
-}
