@@ -1,6 +1,7 @@
 //! Parses `HOST:PORT` addresses. For an invalid one, suggests the correct form where possible.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
 
 /// A suffix for the error message, such as `; write [::1]:7401`. Empty if there is no suggestion.
 #[derive(Debug, PartialEq)]
@@ -30,14 +31,14 @@ pub(super) fn parse(text: &str, port: u16) -> Result<String, Advice> {
         Some((host, digits)) if !host.starts_with('[') && host.contains(':') => {
             // IPv6 without brackets is ambiguous, but the last group is most likely the port.
             return Err(
-                match (host.parse::<Ipv6Addr>(), number(digits), text.parse::<Ipv6Addr>()) {
+                match (host.parse::<Ipv6Addr>(), number::<u16>(digits), text.parse::<Ipv6Addr>()) {
                     (Ok(_), Some(port), _) => Advice::write(&bare(host, port)),
                     (_, _, Ok(_)) => Advice::write(&bare(text, port)),
                     _ => Advice(String::new()),
                 },
             );
         }
-        Some((host, digits)) if !host.is_empty() => (host, number(digits)),
+        Some((host, digits)) if !host.is_empty() => (host, number::<u16>(digits)),
         _ if is_host(text) => return Err(Advice::write(&format!("{text}:{port}"))),
         _ => return Err(Advice(String::new())),
     };
@@ -66,7 +67,7 @@ pub(super) fn wildcard_warning(address: &str) -> Option<String> {
 /// Parses an address to connect to.
 pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Advice> {
     let address = parse(text, port)?;
-    if address.rsplit_once(':').and_then(|(_, own_port)| number(own_port)) == Some(0) {
+    if address.rsplit_once(':').and_then(|(_, own_port)| number::<u16>(own_port)) == Some(0) {
         return Err(Advice(
             "; port 0 is a wildcard for any free port: specify the actual port".to_owned(),
         ));
@@ -85,7 +86,7 @@ pub(super) fn is_host(host: &str) -> bool {
 }
 
 /// Accepts digits only; `parse` alone would also accept a sign.
-fn number(text: &str) -> Option<u16> {
+pub(super) fn number<T: FromStr>(text: &str) -> Option<T> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 

@@ -167,7 +167,7 @@ pub fn default_hints() -> kvorum_node::HintsConfig {
 
 /// The default shard count: half the cores, which leaves CPU for the log, disk reads and clients.
 #[must_use]
-pub fn default_shards() -> usize {
+pub(crate) fn default_shards() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1))
 }
 

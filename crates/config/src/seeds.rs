@@ -4,16 +4,12 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
-use std::sync::mpsc;
-use std::time::Duration;
 
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source};
 use super::table::Setting;
 use super::validate::{CLIENT_PORT, PEER_PORT};
 use super::{Config, address};
-
-const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Settings {
     /// If a seed is on another machine, defaults the listen addresses to the local address that
@@ -23,15 +19,6 @@ impl Settings {
     /// That address is needed, and DNS or the route is missing. A later attempt may succeed.
     pub fn detect_addresses(&mut self) -> Result<()> {
         self.seen_by(first_route)
-    }
-
-    /// Like [`Self::detect_addresses`], but changes nothing after an error or two seconds.
-    #[must_use]
-    pub fn with_detected_addresses(self) -> Settings {
-        let mut copy = self.clone();
-        let (done, detected) = mpsc::channel();
-        std::thread::spawn(move || done.send(copy.detect_addresses().map(|()| copy)));
-        detected.recv_timeout(DNS_TIMEOUT).ok().and_then(Result::ok).unwrap_or(self)
     }
 
     /// Implements address detection. `seen_by` returns the local address that routes to a remote

@@ -5,7 +5,6 @@ use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use bytesize::ByteSize;
@@ -13,7 +12,7 @@ use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
 use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use tracing_subscriber::EnvFilter;
 
-use super::address::{self, Advice};
+use super::address::{self, Advice, number};
 use super::console::{self};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source, Value, parse_switch};
@@ -249,11 +248,6 @@ fn seeds(settings: &Settings) -> Result<Vec<String>> {
 
 fn word(text: &str) -> Option<String> {
     is_name(text).then(|| text.to_owned())
-}
-
-/// Accepts digits only; `parse` alone would also accept a sign.
-fn number<T: FromStr>(text: &str) -> Option<T> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
 fn size(text: &str) -> Option<u64> {

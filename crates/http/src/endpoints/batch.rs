@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use http::StatusCode;
+use kvorum_cluster::millis;
 use kvorum_json::{Action, Operation};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use super::call::{Call, Write};
 use super::json::{Entry, context_text, with_key};
 use crate::error::{ApiError, Code};
 use crate::request::body::json_text;
-use crate::request::parameters::{millis, parse_context, parse_ttl};
+use crate::request::parameters::{parse_context, parse_ttl};
 use crate::response::Answer;
 
 /// The most operations that run at a time.

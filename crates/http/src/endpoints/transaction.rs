@@ -1,6 +1,7 @@
 //! Transactions, in the JSON of `kvctl txn`.
 
 use http::StatusCode;
+use kvorum_cluster::millis;
 use kvorum_frontend::watch::WatchCursor;
 use kvorum_frontend::{ApiRequest, RequestKind};
 use kvorum_json::{Action, Condition, Operation, Test};
@@ -11,7 +12,7 @@ use super::call::Call;
 use super::json::{cursor_text, journal_row, replicas};
 use crate::error::ApiError;
 use crate::request::body::json_text;
-use crate::request::parameters::{millis, parse_ttl};
+use crate::request::parameters::parse_ttl;
 use crate::response::Answer;
 
 pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {

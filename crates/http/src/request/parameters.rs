@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, IF_UNMODIFIED_SINCE, TRANSFER_ENCODING};
 use http::request::Parts;
-use kvorum_cluster::Consistency;
+use kvorum_cluster::{Consistency, millis};
 use kvorum_frontend::{DEFAULT_TIMEOUT, MAX_SCAN_BOUND};
 
 use crate::error::{ApiError, Code};
@@ -183,10 +183,6 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
         Ok(duration) if millis(duration) > 0 => Ok(duration),
         _ => Err("expected a duration above zero, such as 500ms, 30s, 5m or 2h".into()),
     }
-}
-
-pub(crate) fn millis(duration: Duration) -> u64 {
-    duration.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 pub(crate) fn exclusive(one: &Parameter, other: &Parameter) -> ApiError {

@@ -9,13 +9,13 @@ use std::str::FromStr;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Buf as _;
+use kvorum_cluster::millis;
 use kvorum_frontend::{Host, random};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{Attempt, Issue};
 use kvorum_record::ActorId;
 
 use crate::error::{ApiError, Code};
-use crate::request::parameters::millis;
 
 /// The text has five numbers and their checksum.
 const FIELDS: usize = 6;
