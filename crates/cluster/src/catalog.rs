@@ -42,11 +42,11 @@ pub const DEFAULT_KEYSPACE: KeyspaceId = KeyspaceId(1);
 /// The name of the default keyspace.
 pub const DEFAULT_KEYSPACE_NAME: &str = "default";
 /// Maximum length of a keyspace name, in bytes.
-pub const KEYSPACE_NAME_BYTES: usize = 64;
+const KEYSPACE_NAME_BYTES: usize = 64;
 /// Limit on the keyspace ids that a cluster can assign over its lifetime.
 const MAX_KEYSPACE_ID: u32 = 1 << 20;
 /// Maximum number of keyspaces at any one time.
-pub const MAX_KEYSPACES: usize = 1000;
+const MAX_KEYSPACES: usize = 1000;
 
 /// How the writes of a key are ordered. A keyspace's mode cannot be changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -238,7 +238,7 @@ pub enum CatalogError {
         /// The setting, as `kvctl` names it.
         setting: &'static str,
     },
-    /// The limit of [`MAX_KEYSPACES`] has been reached.
+    /// The limit of `MAX_KEYSPACES` has been reached.
     #[error("there are {MAX_KEYSPACES} keyspaces already; drop one first")]
     TooMany,
     /// All keyspace ids have been assigned.

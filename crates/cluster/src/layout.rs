@@ -23,7 +23,7 @@ use kvorum_ring::{PartitionId, Partitions, Replication, balance_copysets};
 
 pub use change::{LayoutChange, Move};
 use draft::Draft;
-pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
+pub use exclusion::{Exclusion, ExclusionReason};
 pub use pools::{PoolOwner, Pools};
 pub use table::ReplicaTable;
 

@@ -35,9 +35,9 @@ use kvorum_ring::{PartitionId, Partitions, Replication};
 pub use backup::{BackupRecord, BadBackupRecord};
 pub use catalog::{
     CacheSettings, Catalog, CatalogError, Conversion, ConversionPhase, DEFAULT_KEYSPACE,
-    DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceOptions,
-    MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, OwnReplication, Relocation, Settings,
-    UNSPLIT_LABEL, check_version_floor, range_remedy,
+    DEFAULT_KEYSPACE_NAME, Keyspace, KeyspaceChange, KeyspaceOptions, MAX_RANGE_JOURNALS,
+    MAX_RANGES, Mode, OwnReplication, Relocation, Settings, UNSPLIT_LABEL, check_version_floor,
+    range_remedy,
 };
 pub use conditions::{Conditions, MAX_ROUND_TRIP, clocks_agree};
 pub use consistency::Consistency;
@@ -48,11 +48,11 @@ pub use gc::{
 };
 pub use layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
-    LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, PoolOwner, Pools,
-    ReplicaTable, Row, TransferRate,
+    LayoutMember, MemberIndex, Move, PAIR_BYTES_RANGE, PoolOwner, Pools, ReplicaTable, Row,
+    TransferRate,
 };
 pub use now::Now;
-pub use pool::{MAX_POOLS, PoolId};
+pub use pool::PoolId;
 pub use quorums::LostQuorums;
 pub use report::{
     Agreement, BacklogReport, CatchUpProgress, ClearedPools, ConversionReport, CopyState, DISK_LOW,

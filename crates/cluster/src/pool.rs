@@ -9,7 +9,7 @@ use core::fmt;
 use kvorum_ring::{PartitionId, Partitions, Placement};
 
 /// The most keyspaces with their own replication. Each pool adds to every node's idle work.
-pub const MAX_POOLS: usize = 15;
+pub(crate) const MAX_POOLS: usize = 15;
 
 /// The number of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -76,7 +76,7 @@ pub struct Limits {
 
 impl Limits {
     /// The limits of a node with this `--memory`, and with few connections.
-    pub fn of(budget: u64) -> Self {
+    pub(crate) fn of(budget: u64) -> Self {
         Self::beside_connections(budget, 0)
     }
 

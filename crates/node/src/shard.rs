@@ -130,7 +130,7 @@ impl Shard {
 
     /// Number of writes that have responded and still wait to learn which replicas need a hint.
     #[must_use]
-    pub fn settling(&self) -> usize {
+    pub(crate) fn settling(&self) -> usize {
         self.parts.coordinator.state().settling()
     }
 

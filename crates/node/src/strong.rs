@@ -27,7 +27,5 @@ pub use kvorum_register::Ballot;
 pub use kvorum_register::Mutant as StrongMutant;
 pub use paged::{ROOT_TAG, Staging};
 pub use procedure::{Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput};
-pub use transaction::{
-    MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,
-};
+pub use transaction::{MAX_TRANSACTION_BYTES, Step, Test, Transacted, Transaction};
 pub use update::{Condition, Expiry, Update};

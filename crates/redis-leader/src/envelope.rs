@@ -32,7 +32,7 @@ impl Envelope {
     }
 
     /// Splits a call into its envelope and its program.
-    pub fn open(call: &Bytes) -> Option<(Self, Bytes)> {
+    pub(crate) fn open(call: &Bytes) -> Option<(Self, Bytes)> {
         let &[MARKER, flag, reply_bytes @ ..] = call.first_chunk::<{ Self::BYTES }>()? else {
             return None;
         };

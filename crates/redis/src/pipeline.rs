@@ -22,7 +22,7 @@ use crate::{Command, Reply};
 /// The maximum number of commands in a batch.
 pub const MAX_BATCH_COMMANDS: usize = 64;
 /// The maximum number of commands in a batch of [`Access::Sequence`].
-pub const MAX_SEQUENCE_COMMANDS: usize = 1024;
+const MAX_SEQUENCE_COMMANDS: usize = 1024;
 /// The maximum size of the commands in a batch, unless it has only one.
 pub const MAX_BATCH_BYTES: usize = 256 << 10;
 

@@ -173,7 +173,7 @@ impl Levels {
     pub const QUORUM: Self = Self { read: Level::Quorum, write: Level::Quorum };
 
     /// `local_quorum` reads and `each_quorum` writes.
-    pub const BY_CENTRE: Self = Self { read: Level::LocalQuorum, write: Level::EachQuorum };
+    pub(crate) const BY_CENTRE: Self = Self { read: Level::LocalQuorum, write: Level::EachQuorum };
 
     /// The minimum number of replicas that `level` requires, given the replica count of each data
     /// centre.

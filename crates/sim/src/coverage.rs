@@ -14,9 +14,9 @@ use crate::disk::Disk;
 use crate::disk::store::is_hint;
 use crate::environment::packet::Packet;
 
-/// How often a run reached each of some rare situations; see [`World::run_with_coverage`].
+/// How often a run reached each of some rare situations; see [`Outcome::coverage`].
 ///
-/// [`World::run_with_coverage`]: crate::World::run_with_coverage
+/// [`Outcome::coverage`]: crate::Outcome::coverage
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Processes that stored hints after starting from the same clock high-water mark as an earlier

@@ -114,7 +114,7 @@ pub struct LosableDisks {
 
 impl LosableDisks {
     /// No disk is lost.
-    pub const NONE: Self = Self { known: 0, unknown: 0 };
+    pub(crate) const NONE: Self = Self { known: 0, unknown: 0 };
     /// No limit, until capped by the consistency levels.
     pub(crate) const ALL: Self = Self { known: u32::MAX, unknown: u32::MAX };
 

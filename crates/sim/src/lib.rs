@@ -43,7 +43,7 @@ mod strong;
 #[cfg(test)]
 mod tests;
 mod verdict;
-pub mod workload;
+mod workload;
 mod world;
 
 pub use config::outage::SecondFault;

@@ -229,7 +229,7 @@ impl Violation {
 
     /// The operations that demonstrate the violation.
     #[must_use]
-    pub fn witnesses(&self) -> Vec<OpId> {
+    pub(crate) fn witnesses(&self) -> Vec<OpId> {
         match self {
             Self::Lost(lost) => lost.witnesses(),
             Self::Stale(stale) => stale.witnesses(),

@@ -36,7 +36,6 @@ use kvorum_ring::{Partitions, Placement};
 use crate::SimConfig;
 use crate::client::Clients;
 use crate::config::scenario::Scenario;
-use crate::coverage::Coverage;
 use crate::disk::Disk;
 use crate::disk::store::Work;
 use crate::environment::Environment;
@@ -196,14 +195,7 @@ impl World {
     /// Executes the whole run. On a panic, prints the replay command.
     #[must_use]
     pub fn run(self) -> Report {
-        self.run_with_coverage().0
-    }
-
-    /// Like [`run`](Self::run), and also counts the rare situations that the run reached.
-    #[must_use]
-    pub fn run_with_coverage(self) -> (Report, Coverage) {
-        let Outcome { report, coverage, .. } = self.execute();
-        (report, coverage)
+        self.execute().report
     }
 
     pub(crate) fn execute(mut self) -> Outcome {

@@ -57,7 +57,7 @@ pub struct Measurement {
 impl Survey {
     /// Starts with the catalog's map of a keyspace.
     #[must_use]
-    pub fn new(keyspace: KeyspaceId, storage_id: KeyspaceId, ranges: RangeMap) -> Self {
+    pub(crate) fn new(keyspace: KeyspaceId, storage_id: KeyspaceId, ranges: RangeMap) -> Self {
         let named = ranges.journals();
         Self {
             keyspace,

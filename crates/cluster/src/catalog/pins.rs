@@ -54,7 +54,7 @@ impl Catalog {
     /// The boundaries of a new keyspace are the operator's. Those from before peer protocol 16 may
     /// be, and a merge could then undo a split that an application depends on.
     #[must_use]
-    pub fn with_unmarked_boundaries_pinned(&self) -> Option<Self> {
+    pub(crate) fn with_unmarked_boundaries_pinned(&self) -> Option<Self> {
         let mut pinned: Option<Self> = None;
         for keyspace in self.keyspaces.iter().filter(|keyspace| keyspace.pins.is_none()) {
             let Some(ranges) = &keyspace.ranges else { continue };

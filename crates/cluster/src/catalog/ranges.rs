@@ -66,7 +66,7 @@ impl Catalog {
     /// Whether requests to a keyspace may need a partition. That excludes the journals which its
     /// ranges have left for its own pool.
     #[must_use]
-    pub fn needs_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
+    pub(crate) fn needs_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
         match self.ranges(id) {
             Some(ranges) if !self.is_in_pool(id, partition) => {
                 ranges.ranges().any(|(_, journal)| journal == u32::from(partition.0))

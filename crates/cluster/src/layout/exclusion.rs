@@ -14,7 +14,7 @@ use super::draft::Parts;
 use super::{Layout, LayoutMember};
 
 /// Maximum number of exclusions in a layout. Beyond that, the oldest is dropped.
-pub const MAX_EXCLUSIONS: usize = 256;
+const MAX_EXCLUSIONS: usize = 256;
 
 /// A node that joins only when an operator adds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Layout {
         &self.exclusions
     }
 
-    /// Sets the exclusions of a stored or received layout. The newest [`MAX_EXCLUSIONS`] are kept.
+    /// Sets the exclusions of a stored or received layout. The newest `MAX_EXCLUSIONS` are kept.
     #[must_use]
     pub fn with_exclusions(self, mut exclusions: Vec<Exclusion>) -> Self {
         exclusions.drain(..exclusions.len().saturating_sub(MAX_EXCLUSIONS));

@@ -93,7 +93,7 @@ impl Layout {
 
     /// The number of members that take data, and are in one of a pool's data centres.
     #[must_use]
-    pub fn nodes_for(&self, pool: PoolId) -> usize {
+    pub(crate) fn nodes_for(&self, pool: PoolId) -> usize {
         let members = self.members.iter();
         members.filter(|member| member.weight > 0 && self.pools.may_store(pool, &member.dc)).count()
     }

@@ -4,9 +4,10 @@ use kvorum_record::{ClusterId, DirectoryId, KeyspaceId, NodeId, Secret};
 use kvorum_ring::{PartitionId, Partitions, Placement};
 
 use super::*;
+use crate::pool::MAX_POOLS;
 use crate::{
     Candidate, ChangeId, ConversionPhase, KeyspaceChange, KeyspaceOptions, LayoutError,
-    LayoutMember, MAX_POOLS, Plan,
+    LayoutMember, Plan,
 };
 
 const PARTITIONS: u16 = 8;

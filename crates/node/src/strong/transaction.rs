@@ -13,7 +13,7 @@ use super::update::{Condition, Expiry, Update};
 use crate::{Attempt, ClientOperation, ClientResponse, Replicas, RequestError};
 
 /// The most conditions and steps of a transaction.
-pub const MAX_TRANSACTION_KEYS: usize = 1000;
+pub(crate) const MAX_TRANSACTION_KEYS: usize = 1000;
 /// The maximum size of a transaction, and of the values that it returns.
 pub const MAX_TRANSACTION_BYTES: usize = 2 << 20;
 

@@ -7,7 +7,8 @@ use crate::shard::context::Context;
 use crate::strong::command::Command;
 use crate::strong::journal::{Action, PageRequest, range_after};
 use crate::strong::paged::take_extent;
-use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update};
+use crate::strong::transaction::MAX_TRANSACTION_KEYS;
+use crate::strong::{MAX_TRANSACTION_BYTES, ROOT_TAG, Transaction, Update};
 use crate::{Cause, ClientOperation, ClientRequest, FailureKind, RequestError};
 
 pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {

@@ -10,7 +10,7 @@ use super::{Env, Outcome};
 
 #[derive(Debug)]
 pub(super) enum Exchange {
-    /// For a store without sequence numbers, or a cluster with older members.
+    /// For a store without sequence numbers.
     Session(Session),
     Pull(Box<Pull>),
 }
