@@ -243,7 +243,7 @@ impl Client {
             keyspace: self.keyspace(),
             key: key.clone(),
             value: value.into(),
-            ttl_ms: options.ttl.map(Ttl::millis),
+            ttl_ms: options.ttl.and_then(Ttl::millis),
             expires_at: options.ttl.and_then(Ttl::expires_at),
             context: options.context.clone(),
             level: options.level.map(level::to_wire),

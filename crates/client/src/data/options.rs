@@ -3,7 +3,6 @@
 //! Setters accept a value or an `Option` of it, where `None` selects the default.
 
 use core::time::Duration;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 
@@ -39,18 +38,13 @@ pub(crate) enum Ttl {
 }
 
 impl Ttl {
-    /// The TTL for the wire, where 0 means no expiry.
-    pub(crate) fn millis(self) -> u64 {
-        let left = match self {
-            Ttl::Of(ttl) => ttl,
-            Ttl::Forever => return 0,
-            // For older nodes, which understand a TTL but not an absolute expiry time.
-            Ttl::Until(unix_ms) => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                Duration::from_millis(unix_ms).saturating_sub(now)
-            }
-        };
-        millis(left).max(1)
+    /// The TTL for the wire, where 0 means no expiry. An absolute expiry time has none.
+    pub(crate) fn millis(self) -> Option<u64> {
+        match self {
+            Ttl::Of(ttl) => Some(millis(ttl).max(1)),
+            Ttl::Forever => Some(0),
+            Ttl::Until(_) => None,
+        }
     }
 
     pub(crate) fn expires_at(self) -> Option<u64> {

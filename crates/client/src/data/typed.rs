@@ -208,7 +208,7 @@ impl Client {
             key: key.clone(),
             condition: Some(condition),
             change: Some(change),
-            ttl_ms: options.ttl.map(Ttl::millis),
+            ttl_ms: options.ttl.and_then(Ttl::millis),
             expires_at: options.ttl.and_then(Ttl::expires_at),
             timeout_ms: 0,
             attempt: Some(new_attempt()?),

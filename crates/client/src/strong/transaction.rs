@@ -139,13 +139,13 @@ impl Step {
 
     /// Sets the TTL of a put, or of an increment that creates its key.
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> Step {
-        self.0.ttl_ms = ttl.into().map(|ttl| Ttl::Of(ttl).millis());
+        self.0.ttl_ms = ttl.into().and_then(|ttl| Ttl::Of(ttl).millis());
         self
     }
 
     /// Makes the new value permanent, even if the keyspace has a default TTL.
     pub fn forever(mut self) -> Step {
-        self.0.ttl_ms = Some(Ttl::Forever.millis());
+        self.0.ttl_ms = Ttl::Forever.millis();
         self
     }
 

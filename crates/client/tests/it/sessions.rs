@@ -82,14 +82,14 @@ async fn an_oversized_request_fails_without_being_sent() {
 }
 
 #[tokio::test]
-async fn an_absolute_expiry_is_also_sent_as_a_ttl_for_older_nodes() {
+async fn an_absolute_expiry_is_sent_instead_of_a_ttl() {
     let fake = Fake::healthy().await;
     let options = PutOptions::new().expires_at_ms(u64::MAX).copy(3, 4);
     client(&fake).await.put_with("key", "value", &options).await.unwrap();
     let log = fake.log();
     let Some(Operation::Put(put)) = log.operations().next() else { panic!("{log:?}") };
     assert_eq!((put.expires_at, put.copy), (Some(u64::MAX), Some(v1::Copied { number: 3, at: 4 })));
-    assert!(put.ttl_ms.is_some_and(|ttl_ms| ttl_ms > 0), "0 would mean no expiry");
+    assert_eq!(put.ttl_ms, None);
 }
 
 #[tokio::test]

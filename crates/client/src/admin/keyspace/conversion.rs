@@ -157,11 +157,7 @@ impl Admin<'_> {
     ) -> Result<(String, Conversion), Error> {
         let call = async move |channel: Channel| {
             // A refusal has no version, so the response's own is not enough.
-            let mut node = AdminClient::new(channel.clone());
-            let list = node.list_keyspaces(v1::ListKeyspacesRequest {}).await?;
-            if list.get_ref().version < min_version {
-                return Err(Status::unavailable("the node's list of keyspaces is out of date"));
-            }
+            require_catalog(channel.clone(), min_version).await?;
             KeyspacesClient::new(channel).convert_keyspace(dry_run.clone()).await
         };
         let core = self.client.core();
@@ -195,6 +191,17 @@ impl ConversionStatus {
             obstacle: status.obstacle,
         }
     }
+}
+
+/// Returns the version of a node's catalog. Fails as unavailable if that is below `min_version`, so
+/// that another node is asked.
+pub(super) async fn require_catalog(channel: Channel, min_version: u64) -> Result<u64, Status> {
+    let list = AdminClient::new(channel).list_keyspaces(v1::ListKeyspacesRequest {}).await?;
+    let version = list.get_ref().version;
+    if version < min_version {
+        return Err(Status::unavailable("the node's list of keyspaces is out of date"));
+    }
+    Ok(version)
 }
 
 fn request(name: &str, placement: &str) -> v1::ConvertKeyspaceRequest {

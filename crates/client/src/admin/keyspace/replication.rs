@@ -5,12 +5,11 @@ use core::time::Duration;
 
 use kvorum_ring::Replication;
 use kvorum_wire::v1;
-use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
 use tokio::time::{Instant, sleep};
 use tonic::{Response, Status};
 
-use super::conversion::{MAX_OUTAGE, POLL_PERIOD};
+use super::conversion::{MAX_OUTAGE, POLL_PERIOD, require_catalog};
 use crate::admin::{calls, change};
 use crate::transport::channel::Channel;
 use crate::{Admin, ConversionStatus, Error, Keyspace};
@@ -122,7 +121,7 @@ impl Admin<'_> {
             let response =
                 KeyspacesClient::new(channel.clone()).replicate_keyspace(request).await?;
             // The change is decided, even if this node fails now.
-            let version = catalog_version(channel).await.unwrap_or(0);
+            let version = require_catalog(channel, 0).await.unwrap_or(0);
             Ok(response.map(|response| (response, version)))
         };
         let core = self.client.core();
@@ -201,10 +200,7 @@ impl Admin<'_> {
         min_version: u64,
     ) -> Result<(String, ReplicationChange), Error> {
         let call = async move |channel: Channel| -> Result<Response<_>, Status> {
-            let version = catalog_version(channel.clone()).await?;
-            if version < min_version {
-                return Err(Status::unavailable("the node's list of keyspaces is out of date"));
-            }
+            let version = require_catalog(channel.clone(), min_version).await?;
             let dry_run = v1::ReplicateKeyspaceRequest { dry_run: true, ..request.clone() };
             let response = KeyspacesClient::new(channel).replicate_keyspace(dry_run).await?;
             Ok(response.map(|response| (response, version)))
@@ -268,9 +264,4 @@ fn normalised(replication: &str) -> Result<String, Error> {
         Ok(parsed) => Ok(parsed.to_string()),
         Err(error) => Err(Error::Config(format!("invalid replication: {error}"))),
     }
-}
-
-async fn catalog_version(channel: Channel) -> Result<u64, Status> {
-    let list = AdminClient::new(channel).list_keyspaces(v1::ListKeyspacesRequest {}).await?;
-    Ok(list.get_ref().version)
 }
