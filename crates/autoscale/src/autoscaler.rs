@@ -83,7 +83,7 @@ impl Autoscaler {
     }
 
     /// Decides the next step. `problems` come from a health check and only add to the reason; they
-    /// matter only while the cluster [`is_rebalancing`].
+    /// matter only while the cluster is rebalancing.
     pub fn decide(&mut self, now: Duration, status: &Status, problems: &[Problem]) -> Decision {
         self.history.plan.take_if(|plan| !is_current(plan, status));
         let stalls = problems.iter().filter(|problem| problem.blocks_rebalancing());
@@ -128,8 +128,7 @@ impl Autoscaler {
 }
 
 /// Whether replicas are moving, or a node is being decommissioned.
-#[must_use]
-pub fn is_rebalancing(status: &Status) -> bool {
+fn is_rebalancing(status: &Status) -> bool {
     status.phase == "moving" || status.members.iter().any(|member| member.state == "leaving")
 }
 

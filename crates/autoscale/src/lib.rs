@@ -6,5 +6,5 @@ mod departures;
 mod plan;
 mod policy;
 
-pub use autoscaler::{Autoscaler, UnusableStatus, is_rebalancing};
+pub use autoscaler::{Autoscaler, UnusableStatus};
 pub use policy::{Decision, Policy};

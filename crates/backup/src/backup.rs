@@ -123,7 +123,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Error::Corrupt`] if one is missing, too short or still corrupt, or if the storage fails.
-    pub async fn check_packs(&self, is_wanted: impl Fn(&str) -> bool) -> Result<(), Error> {
+    pub(crate) async fn check_packs(&self, is_wanted: impl Fn(&str) -> bool) -> Result<(), Error> {
         let keyspaces = self.manifest.keyspaces.iter().filter(|it| is_wanted(&it.name));
         let needed = Keyspace::packs(keyspaces);
         self.repository.check_packs(&needed).await?;

@@ -34,7 +34,7 @@ use kvorum_client::{Client, Level};
 use crate::{BackupId, BackupInfo, Error, Progress, Repository};
 
 /// The default of [`CreateOptions::rate`].
-pub const DEFAULT_RATE: u64 = 8 << 20;
+const DEFAULT_RATE: u64 = 8 << 20;
 /// The limit on [`CreateOptions::parallel`], which keeps memory use below 256 MiB.
 pub const MAX_PARALLEL: usize = 8;
 
@@ -42,8 +42,9 @@ pub const MAX_PARALLEL: usize = 8;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct CreateOptions {
-    /// The limit on bytes scanned per second; `None` for no limit. Every key counts with its
-    /// values, changed or not, and with 64 bytes more, because the nodes read all of that.
+    /// The limit on bytes scanned per second, 8 MiB by default; `None` for no limit. Every key
+    /// counts with its values, changed or not, and with 64 bytes more, because the nodes read all
+    /// of that.
     pub rate: Option<u64>,
     /// The number of partitions that are scanned at once: 1 to [`MAX_PARALLEL`], 4 by default.
     pub parallel: usize,

@@ -114,7 +114,7 @@ pub enum Error {
     /// A later version wrote the backup.
     #[error(
         "{object} has backup format {format}, but this version reads at most {}; upgrade kvctl",
-        crate::FORMAT
+        crate::format::FORMAT
     )]
     NewerFormat {
         /// The object, with its location.

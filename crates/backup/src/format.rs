@@ -12,7 +12,7 @@ pub(crate) mod seal;
 /// The newest format that this crate reads and writes. A backup has the oldest one that holds its
 /// data: 2 adds placements; 3 placement `range`, keyspace notifications, size limits and strings
 /// with roots; and 4 a keyspace's own replication.
-pub const FORMAT: u16 = 4;
+pub(crate) const FORMAT: u16 = 4;
 
 /// zstd's default level.
 const COMPRESSION_LEVEL: i32 = 3;

@@ -24,10 +24,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use backup::{Backup, BackupInfo, Entries, Entry};
-pub use create::{CreateOptions, Created, DEFAULT_RATE, MAX_PARALLEL, Warning};
+pub use create::{CreateOptions, Created, MAX_PARALLEL, Warning};
 pub use error::Error;
 pub use export::{ExportError, Exported};
-pub use format::FORMAT;
 pub use format::index::ValueInfo;
 pub use format::key::Key;
 pub use format::keyspace::KeyspaceInfo;

@@ -255,19 +255,6 @@ impl Restore {
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
-
-    /// Whether the plan overwrites or deletes a key, alters a keyspace that has keys, or replaces a
-    /// user. In [`RestoreMode::Replace`], a run also rewinds what has changed since the plan.
-    #[must_use]
-    pub fn is_destructive(&self) -> bool {
-        let counts = self.counts();
-        counts.overwritten + counts.deleted > 0
-            || self
-                .steps
-                .iter()
-                .any(|step| !step.is_empty && step.current.as_ref() != Some(&step.settings))
-            || self.users.as_ref().is_some_and(|users| !users.replaced.is_empty())
-    }
 }
 
 impl Restored {

@@ -235,7 +235,7 @@ impl Storage {
     /// # Errors
     ///
     /// If the directory cannot be read, or a file cannot be removed.
-    pub async fn clear_temporary(&self, older_than: Duration) -> Result<u64, StorageError> {
+    pub(crate) async fn clear_temporary(&self, older_than: Duration) -> Result<u64, StorageError> {
         match &self.0 {
             Backend::Directory(directory) => directory.clear_temporary(older_than).await,
             Backend::Bucket(_) | Backend::Memory(_) | Backend::Temporary(_) => Ok(0),

@@ -117,12 +117,6 @@ impl Export {
         })
     }
 
-    /// Whether the destination is a regular file, not a stream.
-    #[must_use]
-    pub fn is_resumable(&self) -> bool {
-        self.sink.partial_path().is_some()
-    }
-
     /// Runs the export to its end, and calls `progress` after each record.
     ///
     /// # Errors

@@ -40,8 +40,7 @@ impl Default for Retries {
 
 impl Retries {
     /// Allows `count` attempts, including the first, with a pause of one second between them.
-    #[must_use]
-    pub fn attempts(count: u32) -> Self {
+    fn attempts(count: u32) -> Self {
         Self { budget: Budget::Attempts { retries_left: count.saturating_sub(1) }, overload: None }
     }
 

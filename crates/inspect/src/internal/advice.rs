@@ -3,7 +3,7 @@
 use kvorum_client::{Error, Unanswered};
 
 /// The advice of a command that asks every member.
-pub fn for_unanswered(members: &[Unanswered]) -> &'static str {
+pub(super) fn for_unanswered(members: &[Unanswered]) -> &'static str {
     if members.iter().any(is_out_of_reach) {
         "nodes relay this command only to members that they reach, and not during an upgrade: see \
          kvctl status, or run kvctl where the advertised addresses can be reached"

@@ -10,7 +10,7 @@ pub fn number_of_keys(count: u64) -> String {
 }
 
 /// Formats a Unix time: `2026-01-31T12:00:00Z`.
-pub fn date(unix_ms: u64) -> String {
+pub(super) fn date(unix_ms: u64) -> String {
     /// The end of the year 9999, after which RFC 3339 has no form.
     const LATEST_MS: u64 = 253_402_300_799_000;
     let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(LATEST_MS));

@@ -21,7 +21,7 @@ pub fn parse(text: &str, now_ms: u64) -> Result<u64, String> {
 }
 
 /// Formats a time: `2026-03-01 14:30:00`.
-pub fn utc(ms: u64) -> String {
+pub(super) fn utc(ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(ms.min(LATEST_MS) as i64);
     time.expect("chrono covers the year 9999").format("%F %T").to_string()
 }

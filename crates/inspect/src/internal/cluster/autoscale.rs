@@ -1,8 +1,8 @@
 //! The events of `kvctl autoscale`, in text and in JSON.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use serde::Serialize;
+
+use crate::internal::wording::date;
 
 /// What the autoscaler does.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -37,7 +37,7 @@ pub struct Event<'a> {
 
 /// The time, the action and its reason. Control characters are not escaped yet.
 pub fn line(event: &Event<'_>) -> String {
-    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(event.at));
+    let time = date(event.at);
     let node = event.node.unwrap_or_default();
     let reason = event.reason;
     let what = match event.action {

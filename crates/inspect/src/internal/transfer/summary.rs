@@ -23,7 +23,7 @@ impl Summary {
 }
 
 /// What `--missing` adds to a summary line.
-pub fn existing_text(count: u64) -> String {
+pub(super) fn existing_text(count: u64) -> String {
     if count == 0 { String::new() } else { format!("; {count} existed, and were kept") }
 }
 

@@ -136,7 +136,7 @@ impl<'a> Report<'a> {
 }
 
 /// Names the source's libraries of functions, if it has any.
-pub fn functions_note(info: &RedisInfo) -> Option<String> {
+pub(crate) fn functions_note(info: &RedisInfo) -> Option<String> {
     let which = match (info.function_libraries, &info.function_library_names[..]) {
         (0, _) => return None,
         (count, []) => format!("{count} libraries"),
