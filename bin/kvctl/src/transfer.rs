@@ -4,3 +4,4 @@ pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod interrupt;
 pub(crate) mod progress;
+mod redis_login;

@@ -5,28 +5,33 @@ use kvorum_bulk::{
     compare_redis, find_or_create_database, import_redis, is_database,
 };
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{ClientTls, IdentityFiles, Keyspace};
+use kvorum_client::Keyspace;
 use kvorum_dump::Encoding;
 use kvorum_inspect::internal::transfer::follow::FollowReport;
 use kvorum_inspect::internal::transfer::redis::report::{Report, source_notes};
-use kvorum_inspect::internal::transfer::redis::{PASSWORD_VARIABLE, failure, unreadable};
+use kvorum_inspect::internal::transfer::redis::{failure, unreadable};
 
-use crate::args::{self, ImportArgs};
+use crate::args::ImportArgs;
 use crate::target::Target;
-use crate::transfer::interrupt;
 use crate::transfer::progress::{Progress, print_summary};
+use crate::transfer::{interrupt, redis_login};
 
 pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Result<(), Failure> {
     if let Some(flag) = file_flag(args) {
         let message = format!("{flag} applies to files, not to an import from Redis; remove it");
         return Err(Failure::new(Exit::Usage, message));
     }
-    let url = match std::env::var_os(PASSWORD_VARIABLE).filter(|it| !it.is_empty()) {
-        Some(password) => url.or_password(args::bytes(password)),
-        None => url,
-    };
+    let url = redis_login::with_password(url);
+    if !url.is_tls() && (args.source_tls_ca.is_some() || args.source_tls_cert.is_some()) {
+        return Err(needless_tls());
+    }
+    let tls = redis_login::tls(
+        &url,
+        args.source_tls_ca.as_deref(),
+        args.source_tls_cert.as_deref(),
+        args.source_tls_key.as_deref(),
+    )?;
     // The source comes first, so that a wrong address creates no keyspace.
-    let tls = tls(&url, args)?;
     let source = RedisSource::connect(&url, tls.as_ref(), target.timeout).await;
     let source = source.map_err(|error| unreadable(&url, &error))?;
     check_completeness(&url, source.info(), args)?;
@@ -110,18 +115,6 @@ fn file_flag(args: &ImportArgs) -> Option<&'static str> {
         ("--from-line", args.from_line != 1),
     ];
     flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
-}
-
-fn tls(url: &RedisUrl, args: &ImportArgs) -> Result<Option<ClientTls>, Failure> {
-    let identity = (args.source_tls_cert.as_ref())
-        .map(|cert| IdentityFiles::new(cert, args.source_tls_key.as_ref().unwrap_or(cert)));
-    let tls = match (url.is_tls(), &args.source_tls_ca) {
-        (false, None) if identity.is_none() => return Ok(None),
-        (false, _) => return Err(needless_tls()),
-        (true, Some(ca)) => ClientTls::with_ca_file(ca, identity.as_ref()),
-        (true, None) => ClientTls::with_system_roots(identity.as_ref()),
-    };
-    tls.map(Some).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
 }
 
 async fn keyspace(target: &Target, url: &RedisUrl) -> Result<Keyspace, Failure> {
