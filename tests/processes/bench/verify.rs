@@ -25,12 +25,8 @@ pub(super) fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> 
 
 /// Waits for the process, and returns its exit code and verdict.
 pub(super) fn verdict(mut process: Process) -> (Option<i32>, Value) {
-    let mut json = String::new();
-    // The last line is the closing brace.
-    while !json.ends_with("}\n") {
-        json += &(process.line("") + "\n");
-    }
-    (process.wait().code(), serde_json::from_str(&json).unwrap())
+    let verdict = process.json();
+    (process.wait().code(), verdict)
 }
 
 /// Returns the exit code of `kvbench check` for the recorded history.

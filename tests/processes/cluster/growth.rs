@@ -201,10 +201,7 @@ mod acceptance {
 
     fn assert_nothing_is_lost_or_stale(mut verify: Process) {
         verify.signal(Signal::INT);
-        let mut json = String::new();
-        while !json.ends_with("}\n") {
-            json += &(verify.line("") + "\n");
-        }
+        let json = verify.json();
         assert_eq!(verify.wait().code(), Some(0), "{json}");
     }
 

@@ -40,6 +40,15 @@ impl Process {
         })
     }
 
+    /// Waits for an indented JSON object, whose last line is its closing brace.
+    pub(crate) fn json(&self) -> serde_json::Value {
+        let mut text = String::new();
+        while !text.ends_with("}\n") {
+            text += &(self.line("") + "\n");
+        }
+        serde_json::from_str(&text).unwrap()
+    }
+
     /// Waits until this `kvnode dev` is ready, and returns the client addresses of its nodes.
     pub(crate) fn dev_endpoints(&self, nodes: usize) -> Vec<String> {
         let mut endpoints = Vec::new();

@@ -94,11 +94,7 @@ pub(super) fn start_transfers(cluster: &Cluster, clients: usize) -> Process {
 /// Ends the transfers, and returns the verdict of their audits.
 pub(super) fn stop(kvbench: Process) -> Value {
     kvbench.signal(Signal::INT);
-    let mut text = String::new();
-    while !text.ends_with("}\n") {
-        text += &(kvbench.line("") + "\n");
-    }
-    serde_json::from_str(&text).unwrap()
+    kvbench.json()
 }
 
 /// For a client that gives up on a failed leader in time for further attempts.

@@ -9,7 +9,7 @@ const TESTS: [&str; 4] = ["redis::", "journal::", "cache::", "ranges::backup::"]
 const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
 const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
 /// These check what differs with `range`.
-const DIFFERENT: [&str; 20] = [
+const DIFFERENT: [&str; 19] = [
     // It can only be converted to `single`, which the mover undoes.
     "a_full_keyspace_refuses_growth",
     "backups_exports_and_imports_carry_large_values",
@@ -22,7 +22,6 @@ const DIFFERENT: [&str; 20] = [
     // `why` shows stored rows, so it may not find a key that has just moved.
     "a_redis_database_is_copied_and_survives_an_export",
     // It has several journals, and they never rest.
-    "only_a_new_cluster_creates_single_databases",
     "ports_get_placement_single",
     "journal::histories::",
     "a_stop_ends_a_wait",

@@ -24,6 +24,14 @@ impl RedisServer {
         Self::start_program("redis-server", flags)
     }
 
+    /// The program of an installation in `KVORUM_TEST_SERVERS`, such as `redis-6.2`.
+    pub(crate) fn installed(folder: &str) -> String {
+        let directory = std::env::var("KVORUM_TEST_SERVERS")
+            .expect("KVORUM_TEST_SERVERS should name the directory of the servers' installations");
+        let (name, _) = folder.split_once('-').unwrap();
+        format!("{directory}/{folder}/bin/{name}-server")
+    }
+
     /// Like [`Self::start_with`], for another build of Redis or for Valkey.
     pub(crate) fn start_program(program: &str, flags: &[&str]) -> Self {
         require_tool(program);

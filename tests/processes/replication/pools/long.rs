@@ -23,11 +23,7 @@ fn start_verifier(cluster: &Cluster, keyspace: &str) -> Process {
 
 fn verdict(verifier: &Process) -> Value {
     verifier.signal(Signal::INT);
-    let mut text = String::new();
-    while !text.ends_with("}\n") {
-        text += &(verifier.line("") + "\n");
-    }
-    serde_json::from_str(&text).unwrap()
+    verifier.json()
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use super::{assert_fails, stdout};
 use crate::harness::{Capture, Cluster, Network, Port, Process, Secrets, binary, finish, wait_for};
@@ -32,11 +31,7 @@ impl Verify {
     /// Asserts that the verdict is clean, and returns the number of failed operations.
     fn stop(mut self) -> u64 {
         self.0.signal(Signal::INT);
-        let mut json = String::new();
-        while !json.ends_with("}\n") {
-            json += &(self.0.line("") + "\n");
-        }
-        let verdict: Value = serde_json::from_str(&json).unwrap();
+        let verdict = self.0.json();
         println!("{verdict}");
         assert!(self.0.wait().success() && verdict["clean"] == true, "{verdict}");
         verdict["failed"].as_u64().unwrap() + verdict["in_doubt"].as_u64().unwrap()

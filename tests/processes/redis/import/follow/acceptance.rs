@@ -15,18 +15,11 @@ use crate::redis::harness::{Raw, RedisServer, Value, start};
 
 const MEMORY_BUDGET_BYTES: u64 = 128 << 20;
 
-fn program(folder: &str) -> String {
-    let directory = std::env::var("KVORUM_TEST_SERVERS")
-        .expect("KVORUM_TEST_SERVERS should name the directory of the servers' installations");
-    let (name, _) = folder.split_once('-').unwrap();
-    format!("{directory}/{folder}/bin/{name}-server")
-}
-
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn older_and_newer_servers_are_followed() {
     for folder in ["redis-6.2", "redis-8.8", "valkey-9"] {
-        let real = RedisServer::start_program(&program(folder), &SOURCE_FLAGS);
+        let real = RedisServer::start_program(&RedisServer::installed(folder), &SOURCE_FLAGS);
         let cluster = start(1, &[]);
         let mut source = Raw::connect(&real.address);
         fill(&mut source, 300);
@@ -59,7 +52,7 @@ fn older_and_newer_servers_are_followed() {
 fn a_large_redis_moves_in_through_failures_and_out_again() {
     run_alone();
     let keys = std::env::var("FOLLOW_KEYS").map_or(1_000_000, |text| text.parse().unwrap());
-    let valkey = program("valkey-9");
+    let valkey = RedisServer::installed("valkey-9");
     let real = RedisServer::start_with(&SOURCE_FLAGS);
     let mut cluster = start(3, &[]);
     let mut source = Raw::connect(&real.address);

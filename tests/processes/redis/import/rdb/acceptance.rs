@@ -8,13 +8,6 @@ use super::{assert_fails, database, kvctl, parsed, round_trip, run, save};
 use crate::harness::Cluster;
 use crate::redis::harness::{Raw, RedisServer, Value};
 
-fn program(folder: &str) -> String {
-    let directory = std::env::var("KVORUM_TEST_SERVERS")
-        .expect("KVORUM_TEST_SERVERS should name the directory of the servers' installations");
-    let (name, _) = folder.split_once('-').unwrap();
-    format!("{directory}/{folder}/bin/{name}-server")
-}
-
 /// Stores hashes with expiring fields in both encodings, and one whose TTL was removed again.
 fn fill_field_ttls(source: &mut Raw) {
     for (key, length) in [("packed", 1), ("table", 100), ("persisted", 1)] {
@@ -43,7 +36,7 @@ fn check_field_ttls(cluster: &Cluster, source: &mut Raw, skipped: &serde_json::V
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn redis_6_2_is_read_and_written_without_the_counters_of_streams() {
-    let program = program("redis-6.2");
+    let program = RedisServer::installed("redis-6.2");
     let cluster = round_trip(&program, Counters::Ignored);
     let real = RedisServer::start_program(&program, &[]);
     // Database 0 is from a file, and database 1 from payloads.
@@ -62,7 +55,7 @@ fn redis_6_2_is_read_and_written_without_the_counters_of_streams() {
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn redis_7_4_and_valkey_9_are_read_and_written() {
-    for program in ["redis-7.4", "valkey-9"].map(program) {
+    for program in ["redis-7.4", "valkey-9"].map(RedisServer::installed) {
         let cluster = round_trip(&program, Counters::Compared);
         let real = RedisServer::start_program(&program, &[]);
         let source = &mut database(&real.address, 7);
@@ -74,7 +67,7 @@ fn redis_7_4_and_valkey_9_are_read_and_written() {
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn redis_8_8_is_read_and_written_and_its_own_types_are_named() {
-    let program = program("redis-8.8");
+    let program = RedisServer::installed("redis-8.8");
     let cluster = round_trip(&program, Counters::Compared);
     let real = RedisServer::start_program(&program, &[]);
     let source = &mut database(&real.address, 7);
