@@ -98,6 +98,7 @@ mod acceptance {
             &["--replication", "dc1=3,dc2=3", "--partitions", "16"],
             None,
         );
+        cluster.run("n1", &["keyspace", "create", "local", "-w", "local_quorum"]);
         // The default consistency level is a majority across both data centres.
         let report: serde_json::Value =
             serde_json::from_str(&cluster.run("n5", &["-o", "json", "put", "k", "v"]))
@@ -163,12 +164,15 @@ mod acceptance {
                 .then_some(())
         });
         for node in HERE {
+            let value = format!("{node}\n");
             cluster.run(node, &["put", "alone", node, "-w", "local_quorum"]);
-            assert_eq!(
-                cluster.run(node, &["get", "alone", "-r", "local_quorum", "--strict"]),
-                format!("{node}\n")
-            );
+            assert_eq!(cluster.run(node, &["get", "alone", "-r", "local_quorum"]), value);
+            cluster.run(node, &["-k", "local", "put", "alone", node]);
+            let strict = ["-k", "local", "get", "alone", "-r", "local_quorum", "--strict"];
+            assert_eq!(cluster.run(node, &strict), value);
         }
+        // A strict read writes its result back at the keyspace's write level, which is `quorum`.
+        assert_unavailable(&cluster, &["get", "alone", "-r", "local_quorum", "--strict"], &THERE);
         assert_unavailable(&cluster, &["put", "k", "w"], &["data centre dc2", "local_quorum"]);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum"], &THERE);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum", "--strict"], &THERE);

@@ -118,6 +118,8 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn hinted_handoff_restores_two_of_five_nodes() {
         let mut cluster = Cluster::start(5, &[]);
+        // Where both returning nodes are replicas, a write quorum needs a fallback node.
+        cluster.run("n1", &["keyspace", "alter", "default", "--sloppy"]);
         let replicas = block_on(replicas_of_all(&client(&cluster, &["n1"])));
         let share = |name: &str| -> Vec<usize> {
             (0..ENTRIES).filter(|n| replicas[*n].iter().any(|replica| replica == name)).collect()
