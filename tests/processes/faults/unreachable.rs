@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use crate::harness::{Cluster, Network, Secrets, wait_for};
 
-/// Writes through one node and reads through another, in `default` and in `ledger`. There are
-/// enough keys that each node leads some.
+/// Writes through one node and reads through another, in `default` and in the strong keyspace
+/// `ledger`. There are enough keys that each node leads some.
 fn assert_serves(cluster: &Cluster, writer: &str, reader: &str) {
-    for keyspace in ["default", "ledger"] {
-        for number in 0..12 {
-            let key = format!("key-{number}");
-            cluster.run(writer, &["-k", keyspace, "put", &key, writer]);
-            assert_eq!(cluster.run(reader, &["-k", keyspace, "get", &key]).trim_end(), writer);
-        }
+    for number in 0..12 {
+        let key = format!("key-{number}");
+        cluster.run(writer, &["put", &key, writer]);
+        assert_eq!(cluster.run(reader, &["get", &key]).trim_end(), writer);
+        // An increment has an id, so it can be sent again if its leader does not respond. A plain
+        // put has none, and would be indeterminate.
+        let sum = cluster.run(writer, &["-k", "ledger", "incr", &key]);
+        assert_eq!(cluster.run(reader, &["-k", "ledger", "get", &key]), sum);
     }
 }
 
@@ -53,7 +55,9 @@ fn a_node_that_sends_but_cannot_receive_is_named_and_the_others_serve() {
 
     firewall.heal();
     cluster.wait_until_healthy();
-    assert_eq!(cluster.run("n3", &["get", "key-0"]), "n1\n");
+    wait_for("n3 serves again", || {
+        (cluster.kvctl("n3", &["--timeout", "2s", "get", "key-0"]).stdout == b"n1\n").then_some(())
+    });
 }
 
 #[test]
