@@ -1,7 +1,6 @@
 """The features that HTTP and gRPC share, with the data of each scenario."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from itertools import batched
 
 from feature import Feature, Inputs, Job, Scenario
@@ -14,8 +13,6 @@ ORDERED_LWW = "--mode=lww --placement=single"
 STRONG = "--mode=strong --placement=key"
 JOURNAL = "--mode=strong --placement=single"
 TAGGED = "--mode=strong --placement=tag"
-
-MERGES_TOMBSTONES = "replicas without a leader compare their tombstones in each read"
 
 
 def some(inputs: Inputs, count: int) -> list[str]:
@@ -103,11 +100,8 @@ SCENARIOS: list[Scenario[Store]] = [
     Scenario(
         "n/10 deleted keys, journal", with_deleted_keys(JOURNAL), [SCAN_OF_REST], awaits_flush=True
     ),
-    Scenario(
-        "n/10 deleted keys, lww in order",
-        with_deleted_keys(ORDERED_LWW),
-        [replace(SCAN_OF_REST, known_growth=MERGES_TOMBSTONES)],
-    ),
+    Scenario("n/10 deleted keys, lww in order", with_deleted_keys(ORDERED_LWW), [SCAN_OF_REST]),
+    Scenario("n/10 deleted keys, causal", with_deleted_keys("--mode=causal"), [SCAN_OF_REST]),
     Scenario(
         "values of n bytes",
         prepare_large_values,

@@ -54,7 +54,7 @@ use crate::log::slice::{Bulky, Slice};
 use crate::log::{Decoder, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
-use crate::scan::gaps::Gaps;
+use crate::scan::gaps::{Gaps, MAX_GAPS};
 use crate::table::Table;
 use crate::transaction::timeline::Timeline;
 use crate::{
@@ -429,7 +429,7 @@ impl<C> Journal<C> {
             flushing: Arc::default(),
             flush: Flush::default(),
             head: Head::default(),
-            gaps: Gaps::default(),
+            gaps: Gaps::new(MAX_GAPS),
             watchers: Vec::new(),
             images_until: Duration::ZERO,
             announcer: Announcer::default(),

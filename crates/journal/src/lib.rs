@@ -58,6 +58,8 @@ pub use range::tally::Tally;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
 pub use salvage::{Salvage, Salvaged};
+#[doc(hidden)]
+pub use scan::gaps::Gaps;
 pub use snapshot::{Prepared, Replaced, Snapshot};
 pub use transaction::guess::{Detail, Guesses};
 pub use transaction::timeline::PastVersion;

@@ -149,6 +149,7 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             limit_bytes,
             is_streaming,
             order,
+            skips_as_of_ms,
             ..
         } => Wire::Scan(v1::Scan {
             start,
@@ -158,13 +159,17 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             fetches: is_streaming,
             limit_rows: order.map(|order| order.limit_rows),
             reverse: order.is_some_and(|order| order.reverse),
+            skips_as_of_ms,
         }),
-        Body::ScanReply { rows, more, digest, .. } => Wire::ScanReply(Box::new(v1::ScanReply {
-            rows: rows_to_wire(rows),
-            more,
-            digest: digest_to_wire(digest),
-            standing: bytes::Bytes::new(),
-        })),
+        Body::ScanReply { rows, more, digest, has_skipped, .. } => {
+            Wire::ScanReply(Box::new(v1::ScanReply {
+                has_skipped,
+                rows: rows_to_wire(rows),
+                more,
+                digest: digest_to_wire(digest),
+                standing: bytes::Bytes::new(),
+            }))
+        }
         Body::Stamped { standing, page, .. } => {
             let mut frame = encode(*page, shard, row);
             let field = standing_in(&mut frame).expect("only pages are stamped");
@@ -312,6 +317,7 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
                 limit_bytes: scan.limit_bytes,
                 is_streaming: scan.fetches,
                 order,
+                skips_as_of_ms: scan.skips_as_of_ms,
             }
         }
         Wire::ScanReply(reply) => Body::ScanReply {
@@ -319,6 +325,7 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
             rows: rows_from_wire(reply.rows)?,
             more: reply.more,
             digest: digest_from_wire(&reply.digest)?,
+            has_skipped: reply.has_skipped,
         },
         Wire::Compare(compare) => {
             let questions = compare.questions.iter().map(repair::question_from_wire);

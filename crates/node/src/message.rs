@@ -205,6 +205,8 @@ pub(crate) enum Body {
         is_streaming: bool,
         /// Set for a keyspace with a placement.
         order: Option<RangeOrder>,
+        /// If set, the page may leave out records that have no live value at this time.
+        skips_as_of_ms: Option<u64>,
     },
     /// A page of the replica's durable records.
     ScanReply {
@@ -214,6 +216,8 @@ pub(crate) enum Body {
         more: bool,
         /// The digest of the entries, if the requester is streaming.
         digest: Option<Digest>,
+        /// Whether records without a live value may have been left out.
+        has_skipped: bool,
     },
     /// Starts pulls. The shard of the first partition answers for those that it owns.
     Targets { op: Op, cursors: Vec<(PartitionId, Option<StoreSeq>)>, need: TreeNeed },

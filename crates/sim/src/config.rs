@@ -379,7 +379,12 @@ impl SimConfig {
 
     /// Adds the run's anti-entropy interval to `limits`.
     pub(crate) fn limits(&self, limits: Limits) -> Limits {
-        Limits { repair_every: self.repairs.then_some(REPAIR_EVERY), ..limits }
+        let mut limits = Limits { repair_every: self.repairs.then_some(REPAIR_EVERY), ..limits };
+        // In some runs, scans skip every tombstone that they have seen before.
+        if self.seed % 4 == 2 {
+            limits.min_gap_tombstones = 1;
+        }
+        limits
     }
 
     /// The data centre of a node.

@@ -276,6 +276,8 @@ const PLACEMENT_MUTANTS: &[PlacementMutant] = &[
     PlacementMutant::KeepPartition,
     PlacementMutant::OldCursor,
     PlacementMutant::RangeIgnoresReach,
+    PlacementMutant::SkippedTombstonesIgnored,
+    PlacementMutant::WritesLeaveGaps,
     PlacementMutant::ProposalsNotSettled,
     PlacementMutant::NoHandover,
     PlacementMutant::AnyCentreStores,

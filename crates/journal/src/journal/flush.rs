@@ -340,7 +340,7 @@ impl<C> Journal<C> {
         for (key, row) in self.flushing.rows()[start..].iter().take(MAX_STEP_ROWS) {
             records.push((key.clone(), row.as_deref().map(encode)));
             if row.is_some() && !self.config.omits(Mutant::KeepFilledGap) {
-                self.gaps.fill(key, &self.config);
+                self.gaps.fill(key, self.config.min_gap_tombstones);
             }
             let row_bytes = weight(key, row.as_deref());
             bytes += row_bytes;

@@ -11,13 +11,17 @@ use crate::range::successor;
 use crate::table::Table;
 use crate::{Config, Found, Range};
 
-/// Beyond this many gaps, the one with the fewest tombstones is forgotten.
-const MAX_GAPS: usize = 32;
+/// The most gaps that a journal remembers.
+pub(crate) const MAX_GAPS: usize = 32;
 
-#[derive(Debug, Default)]
-pub(crate) struct Gaps {
+/// A bounded set of gaps. Kvorum's replicas also keep one for the keyspaces without a journal.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Gaps {
     /// In key order. They neither overlap nor touch.
     sorted: Vec<Gap>,
+    /// Beyond this many gaps, the one with the fewest tombstones is forgotten.
+    capacity: usize,
 }
 
 /// The registers with `start <= register < end`.
@@ -39,6 +43,27 @@ pub(crate) struct Division {
 }
 
 impl Gaps {
+    #[must_use]
+    pub fn new(capacity: usize) -> Self {
+        Self { sorted: Vec::new(), capacity }
+    }
+
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.sorted.len() >= self.capacity
+    }
+
+    /// The gaps that overlap or touch the keys from `start` to `end`, in key order.
+    pub fn near<'a>(
+        &'a self,
+        start: &[u8],
+        end: &[u8],
+    ) -> impl DoubleEndedIterator<Item = core::ops::Range<Bytes>> + use<'a> {
+        let first = self.sorted.partition_point(|gap| gap.end[..] < *start);
+        let count = self.sorted[first..].partition_point(|gap| gap.start[..] <= *end);
+        self.sorted[first..][..count].iter().map(|gap| gap.start.clone()..gap.end.clone())
+    }
+
     /// Divides a range in its direction. A gap at its beginning is in neither part.
     pub(crate) fn divide(&self, range: Range) -> Division {
         let mut first = range;
@@ -95,31 +120,34 @@ impl Gaps {
             // It does not report that row to `fill` again, so the gap would hide it.
             let span = Range { start: start.clone(), end: Some(end.clone()), ..Range::default() };
             if flushing.in_order(&span).all(|(_, row)| row.is_none()) {
-                self.insert(Gap { start, end, tombstones: run.len() });
+                self.insert(start..end, run.len());
             }
         }
     }
 
-    /// Takes a register out of its gap, because a flush is about to write a row there.
-    pub(crate) fn fill(&mut self, register: &[u8], config: &Config) {
+    /// Takes a register out of its gap, because a value is about to be written there. The two
+    /// remaining parts are kept if each is likely to have `min_tombstones`.
+    pub fn fill(&mut self, register: &[u8], min_tombstones: usize) {
         let index = self.sorted.partition_point(|gap| gap.end[..] <= *register);
         if self.sorted.get(index).is_none_or(|gap| gap.start[..] > *register) {
             return;
         }
         let Gap { start, end, tombstones } = self.sorted.remove(index);
         let tombstones = tombstones / 2;
-        if tombstones >= config.min_gap_tombstones {
+        if tombstones >= min_tombstones {
             for (start, end) in
                 [(start, Bytes::copy_from_slice(register)), (successor(register), end)]
             {
                 if start < end {
-                    self.insert(Gap { start, end, tombstones });
+                    self.insert(start..end, tombstones);
                 }
             }
         }
     }
 
-    fn insert(&mut self, mut new: Gap) {
+    /// Adds a gap, and joins it with those that it overlaps or touches.
+    pub fn insert(&mut self, span: core::ops::Range<Bytes>, tombstones: usize) {
+        let mut new = Gap { start: span.start, end: span.end, tombstones };
         let first = self.sorted.partition_point(|gap| gap.end < new.start);
         let end = self.sorted.partition_point(|gap| gap.start <= new.end);
         for joined in self.sorted.drain(first..end) {
@@ -128,7 +156,7 @@ impl Gaps {
             new.tombstones = new.tombstones.saturating_add(joined.tombstones);
         }
         self.sorted.insert(first, new);
-        if self.sorted.len() > MAX_GAPS
+        if self.sorted.len() > self.capacity
             && let Some(least) = (0..self.sorted.len()).min_by_key(|at| self.sorted[*at].tombstones)
         {
             self.sorted.remove(least);

@@ -341,6 +341,9 @@ pub struct Limits {
     pub repair_every: Option<Duration>,
     /// Memory budget for Merkle trees: 32 MiB. Less memory makes them coarser.
     pub tree_bytes: usize,
+    /// The fewest tombstones in a row that later scans of an `lww` or `causal` keyspace skip: 16.
+    /// Each such gap costs those scans one more read of the engine.
+    pub min_gap_tombstones: usize,
 }
 
 impl Default for Limits {
@@ -357,6 +360,7 @@ impl Default for Limits {
             transfer_rate: None,
             repair_every: Some(Duration::from_secs(30)),
             tree_bytes: 32 << 20,
+            min_gap_tombstones: 16,
         }
     }
 }

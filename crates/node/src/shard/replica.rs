@@ -19,6 +19,7 @@ use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
 use crate::shard::store::StoreEvent;
+use crate::shard::store::gaps::SkippingRead;
 use crate::shard::store::histories::stamps::send_page;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed};
@@ -212,79 +213,70 @@ impl InFlight<Serving> for ReplicaRead {
     }
 }
 
+/// The page that another node asks for, as in [`Body::Scan`].
+#[derive(Debug)]
+pub(crate) struct PageRequest {
+    pub(crate) range: KeyRange,
+    pub(crate) limit_bytes: u32,
+    /// Whether the scan is for a full resync, in which case the response includes a digest.
+    pub(crate) is_streaming: bool,
+    pub(crate) order: Option<RangeOrder>,
+    pub(crate) skips_as_of_ms: Option<u64>,
+}
+
 /// Scans a range for another node.
 #[derive(Debug)]
 pub(crate) struct ReplicaScan {
     op: Op,
     requester: Requester,
-    range: KeyRange,
-    limit_bytes: u32,
-    /// Whether the scan is for a full resync, in which case the response includes a digest.
-    is_streaming: bool,
-    order: Option<RangeOrder>,
+    asked: PageRequest,
     /// The sender's deadline.
     until: Duration,
     /// Set if the records are votes in a client's scan of a strong keyspace.
     voter: Option<Voter>,
+    /// Set if the read of the engine may skip gaps.
+    skipping: Option<SkippingRead>,
 }
 
 impl ReplicaScan {
-    pub(crate) fn new(
-        requester: Requester,
-        range: KeyRange,
-        limit_bytes: u32,
-        is_streaming: bool,
-        order: Option<RangeOrder>,
-        until: Duration,
-    ) -> Self {
-        Self {
-            op: Op::UNNAMED,
-            requester,
-            range,
-            limit_bytes,
-            is_streaming,
-            order,
-            until,
-            voter: None,
-        }
+    pub(crate) fn new(requester: Requester, asked: PageRequest, until: Duration) -> Self {
+        Self { op: Op::UNNAMED, requester, asked, until, voter: None, skipping: None }
     }
 
-    fn read(&self, cx: &mut Context) {
-        let Self { op, until, .. } = *self;
-        let range = self.range.clone();
-        let limit_bytes = self.limit_bytes.clamp(1, PAGE_BYTES);
-        cx.emit(
-            ScanSince::new(range, 0, limit_bytes)
-                .in_order(self.order, cx.unix_ms())
-                .effect(op, until),
-        );
+    fn read(&mut self, env: &mut Env<'_>) {
+        let PageRequest { limit_bytes, order, skips_as_of_ms, .. } = self.asked;
+        let scan = ScanSince::new(self.asked.range.clone(), 0, limit_bytes.clamp(1, PAGE_BYTES));
+        let mut scan = scan.in_order(order, env.cx.unix_ms());
+        self.skipping = skips_as_of_ms.map(|as_of_ms| env.store.skip_gaps(&mut scan, as_of_ms));
+        env.cx.emit(scan.effect(self.op, self.until));
     }
 }
 
 impl InFlight<Serving> for ReplicaScan {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
+        let place = self.asked.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
         let refused = match place.map(|(_, id)| id).filter(|id| env.cx.holds(*id)) {
             None => Some(NO_REPLICA),
             // A resync needs the data here even if it may be incomplete.
-            Some(id) if !self.is_streaming && env.cx.view().is_silent(id) => Some(RECOVERING),
-            Some(_) => self.range.is_reversed().then_some("the range ends before it starts"),
+            Some(id) if !self.asked.is_streaming && env.cx.view().is_silent(id) => Some(RECOVERING),
+            Some(_) => self.asked.range.is_reversed().then_some("the range ends before it starts"),
         };
         if let Some(why) = refused {
             env.cx.reject_request(self.requester, FailureKind::Rejected, why);
             return env.cx.end();
         }
-        let is_vote = |(id, _): &_| !self.is_streaming && env.cx.view().catalog.is_strong(*id);
+        let is_vote =
+            |(id, _): &_| !self.asked.is_streaming && env.cx.view().catalog.is_strong(*id);
         self.voter = place.filter(is_vote).map(|place| Voter::new(env.cx, env.store, place));
-        if !self.is_streaming || env.store.all_is_durable(op) {
-            self.read(env.cx);
+        if !self.asked.is_streaming || env.store.all_is_durable(op) {
+            self.read(env);
         }
     }
 
     fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
-            Ok(()) => self.read(env.cx),
+            Ok(()) => self.read(env),
             Err(error) => env.cx.fail_request(self.requester, &error),
         }
     }
@@ -294,26 +286,30 @@ impl InFlight<Serving> for ReplicaScan {
     }
 
     fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
-        let is_superseded = !self.is_streaming
-            && self.range.place().is_some_and(|(id, _)| env.cx.is_superseded(id));
+        let is_superseded = !self.asked.is_streaming
+            && self.asked.range.place().is_some_and(|(id, _)| env.cx.is_superseded(id));
         match page {
             Ok(_) if is_superseded || self.voter.is_some_and(|voter| !voter.is_current(env.cx)) => {
                 let Requester { shard, op, .. } = self.requester;
                 env.cx.send(shard, Body::ReplicaSetChanged { op });
             }
             Ok(mut page) => {
+                if let Some(read) = &self.skipping {
+                    env.store.learn_gaps(env.cx, read, &page);
+                }
+                let has_skipped = self.skipping.as_ref().is_some_and(|read| read.skips);
                 self.voter.iter().for_each(|voter| voter.mask(env.cx, env.store, &mut page));
                 let Page { mut rows, more } = page;
-                for (key, record) in rows.iter_mut().filter(|_| !self.is_streaming) {
+                for (key, record) in rows.iter_mut().filter(|_| !self.asked.is_streaming) {
                     *record = env
                         .store
                         .readable(env.cx, key, record.clone())
                         .unwrap_or_else(oldest_tombstone);
                 }
-                let digest = self.is_streaming.then(|| Digest::of_rows(&rows));
+                let digest = self.asked.is_streaming.then(|| Digest::of_rows(&rows));
                 let op = self.requester.op;
-                let place = self.range.place().filter(|_| self.is_streaming);
-                let page = Body::ScanReply { op, rows, more, digest };
+                let place = self.asked.range.place().filter(|_| self.asked.is_streaming);
+                let page = Body::ScanReply { op, rows, more, digest, has_skipped };
                 send_page(env.cx, env.store, self.requester, place, page);
             }
             Err(StoreError::TooLate) => {}

@@ -12,6 +12,7 @@ mod changes;
 mod checkpoints;
 pub(crate) mod cursors;
 pub(crate) mod disk_space;
+pub(crate) mod gaps;
 pub(crate) mod histories;
 pub(crate) mod index;
 pub(crate) mod log;
@@ -33,10 +34,13 @@ use kvorum_ring::PartitionId;
 
 use crate::shard::context::Context;
 use crate::shard::context::queue::{Queue, Ticket};
-use crate::{DiskSpace, FailureKind, LogSeq, Op, RequestError, ShardConfig, ShardEffect};
+use crate::{
+    DiskSpace, FailureKind, LogSeq, Op, Page, RequestError, ScanSince, ShardConfig, ShardEffect,
+};
 use backfill::Backfill;
 use changes::Changes;
 use cursors::Cursors;
+use gaps::{SkippingRead, StoredGaps};
 use histories::Histories;
 use log::{AfterDurable, Log};
 use marks::Partitions;
@@ -62,6 +66,7 @@ pub(crate) struct Store {
     trees: Trees,
     changes: Changes,
     cursors: Cursors,
+    gaps: StoredGaps,
     pub(crate) histories: Histories,
     partitions: Partitions,
     space: DiskSpace,
@@ -123,6 +128,7 @@ impl Store {
             trees: Trees::new(limits.repair_every.map_or(0, |_| limits.tree_bytes), shards),
             changes: Changes::default(),
             cursors: Cursors::default(),
+            gaps: StoredGaps::default(),
             histories: Histories::default(),
             partitions: Partitions::default(),
             space: DiskSpace::default(),
@@ -194,6 +200,16 @@ impl Store {
                 AfterDurable::Nothing,
             );
         }
+    }
+
+    /// Makes a scan skip the known [`gaps`]. `as_of_ms` is the time of its coordinator.
+    pub(crate) fn skip_gaps(&mut self, scan: &mut ScanSince, as_of_ms: u64) -> SkippingRead {
+        self.gaps.begin_read(scan, as_of_ms, self.log.durable())
+    }
+
+    /// Notes the gaps in the engine's page for such a scan.
+    pub(crate) fn learn_gaps(&mut self, cx: &Context, read: &SkippingRead, page: &Page) {
+        self.gaps.learn(cx, read, page, self.log.appended());
     }
 
     pub(crate) fn partitions(&self) -> &Partitions {

@@ -126,7 +126,10 @@ fn run(
         Work::Scan(range, limit_bytes) => {
             ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
         }
-        Work::ScanSince(scan) => ShardInput::ScannedSince { op, result: engine.scan_since(&scan) },
+        Work::ScanSince(scan) => {
+            let result = scan.read_around_gaps(|part| engine.scan_since(part));
+            ShardInput::ScannedSince { op, result }
+        }
         Work::ScanChanges { range, between, limit_bytes } => ShardInput::ScannedChanges {
             op,
             result: engine.scan_changes(&range, between, limit_bytes),

@@ -147,10 +147,11 @@ pub(super) fn scan_since(
         return Err(unreadable());
     }
     scan.limit_bytes = scan.limit_bytes.min(env.repair.page_bytes);
-    let mut page = disk.store.scan_since(&scan)?;
-    env.coverage.scans_since += u64::from(scan.since > 0);
+    let is_incremental = scan.since > 0;
+    let mut page = scan.read_around_gaps(|part| disk.store.scan_since(part))?;
+    env.coverage.scans_since += u64::from(is_incremental);
     env.coverage.bytes_examined += page.examined_bytes;
-    if scan.since > 0 && env.sabotage == Some(Sabotage::ChangesHidden) {
+    if is_incremental && env.sabotage == Some(Sabotage::ChangesHidden) {
         page.rows.clear();
     }
     Ok(page)

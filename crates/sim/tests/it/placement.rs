@@ -95,6 +95,23 @@ fn a_merged_page_must_end_with_the_shortest() {
     assert_detected(PlacementMutant::RangeIgnoresReach, PlacementScenario::Ranges, "quorum");
 }
 
+/// In these runs, scans skip every tombstone that they have seen before.
+fn ranges_with_gaps(seed: u64) -> SimConfig {
+    simulation(4 * seed + 2, Mode::Lww, PlacementScenario::Ranges)
+}
+
+#[test]
+fn a_skipped_tombstone_must_still_hide_the_value_of_another_replica() {
+    let mutant = PlacementMutant::SkippedTombstonesIgnored;
+    assert_exposed(SEEDS, ranges_with_gaps, with_placement_mutant, mutant, &["quorum"]);
+}
+
+#[test]
+fn a_write_must_split_its_gap() {
+    let mutant = PlacementMutant::WritesLeaveGaps;
+    assert_exposed(SEEDS, ranges_with_gaps, with_placement_mutant, mutant, &["quorum"]);
+}
+
 fn causal_conversions(seed: u64) -> SimConfig {
     simulation(seed, Mode::Causal, PlacementScenario::Conversions)
 }

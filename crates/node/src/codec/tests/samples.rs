@@ -133,6 +133,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             limit_bytes: draws.number() as u32,
             is_streaming: false,
             order: None,
+            skips_as_of_ms: Some(draws.number()),
         },
         Body::Scan {
             op,
@@ -140,8 +141,15 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             limit_bytes: draws.number() as u32,
             is_streaming: true,
             order: None,
+            skips_as_of_ms: None,
         },
-        Body::ScanReply { op, rows: vec![(key.clone(), record.clone())], more: true, digest },
+        Body::ScanReply {
+            op,
+            rows: vec![(key.clone(), record.clone())],
+            more: true,
+            digest,
+            has_skipped: true,
+        },
         Body::Compare {
             op,
             partition: PartitionId(9),
@@ -305,7 +313,8 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
         lacks: vec![Lack { peer: draws.number(), register: draws.bytes() }],
     };
     let rows = vec![(key.clone(), record)];
-    let page = Body::ScanReply { op, rows: rows.clone(), more: false, digest: None };
+    let page =
+        Body::ScanReply { op, rows: rows.clone(), more: false, digest: None, has_skipped: false };
     let mut all = vec![
         Body::Stamped { op, standing: Box::new(standing.clone()), page: Box::new(page) },
         Body::StrongReply { op, reply: Reply::Busy { for_ms: 900 } },

@@ -18,6 +18,7 @@ use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::acceptor::Voter;
+use crate::shard::store::gaps::SkippingRead;
 use crate::{
     Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, Op, Page, PlacementMutant,
     RequestError, ScanPage, ScanSince, row_weight,
@@ -38,6 +39,12 @@ pub(crate) struct Scan {
     /// Set in a strong keyspace, where the records are votes.
     voter: Option<Voter>,
     pages: Vec<Page>,
+    /// Whether replicas may skip their [gaps](crate::shard::store::gaps).
+    may_skip: bool,
+    /// The indexes of those `pages` whose replicas have skipped a gap.
+    pages_with_gaps: Vec<usize>,
+    /// Set if the read of this node's engine may skip gaps.
+    skipping: Option<SkippingRead>,
     /// Whether the page is being read again because of `Store::has_old_value`.
     is_repeated: bool,
 }
@@ -167,10 +174,13 @@ impl Scan {
             keyspace_level: settings.read,
             min_replicas,
         });
+        let is_strong = env.cx.view().catalog.is_strong(keyspace);
         // A strong keyspace has no lower level to suggest.
-        let lowest = (!env.cx.view().catalog.is_strong(keyspace)).then_some(min_replicas);
+        let lowest = (!is_strong).then_some(min_replicas);
         let (reading, decided) = Reading::new(env, preference, (need, lowest), 0, deadline)?;
         let range = range_of(&operation, keyspace, reading.preference.partition());
+        // In a strong keyspace, a tombstone is a vote. A conversion has to copy the tombstones.
+        let may_skip = !is_strong && !matches!(origin, Origin::Parent(_));
         Ok(Self {
             op: Op::UNNAMED,
             origin,
@@ -183,6 +193,9 @@ impl Scan {
             limits,
             voter: None,
             pages: Vec::new(),
+            may_skip,
+            pages_with_gaps: Vec::new(),
+            skipping: None,
             is_repeated: false,
         })
     }
@@ -193,6 +206,8 @@ impl Scan {
             Ok((reading, decided)) => {
                 (self.reading, self.decided) = (reading, decided);
                 self.pages.clear();
+                self.pages_with_gaps.clear();
+                self.skipping = None;
                 env.cx.restart();
             }
             Err(failure) => fail(env, self.origin, failure),
@@ -225,20 +240,35 @@ impl Scan {
     fn send(&mut self, env: &mut Env<'_>, replica: usize) {
         let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limits.bytes);
         let Reading { preference, deadline: until, .. } = &self.reading;
+        let skips_as_of_ms = self.may_skip.then(|| env.cx.unix_ms());
         if !preference.is_me(replica) {
             let (node, row) = preference.address(replica);
-            let message =
-                Body::Scan { op, range, limit_bytes, is_streaming: false, order: self.order };
+            let message = Body::Scan {
+                op,
+                range,
+                limit_bytes,
+                is_streaming: false,
+                order: self.order,
+                skips_as_of_ms,
+            };
             env.cx.ask(node, row, *until, message);
         } else if env.cx.view().is_silent(preference.partition()) {
             self.vote(env, quorum::Input::Error { replica });
         } else {
-            let scan = ScanSince::new(range, 0, limit_bytes).in_order(self.order, env.cx.unix_ms());
+            let mut scan =
+                ScanSince::new(range, 0, limit_bytes).in_order(self.order, env.cx.unix_ms());
+            self.skipping = skips_as_of_ms.map(|as_of_ms| env.store.skip_gaps(&mut scan, as_of_ms));
             env.cx.emit(scan.effect(op, *until));
         }
     }
 
-    fn replica_answered(&mut self, env: &mut Env<'_>, replica: usize, mut page: Page) {
+    fn replica_answered(
+        &mut self,
+        env: &mut Env<'_>,
+        replica: usize,
+        mut page: Page,
+        has_skipped: bool,
+    ) {
         if self.reading.tally.answered().contains(replica) {
             return;
         }
@@ -246,6 +276,9 @@ impl Scan {
         if page.more && page.rows.is_empty() {
             // An empty page with `more` set has no resume key, so it is unusable.
             return self.vote(env, quorum::Input::Error { replica });
+        }
+        if has_skipped {
+            self.pages_with_gaps.push(self.pages.len());
         }
         self.pages.push(page);
         self.vote(env, quorum::Input::Answer { replica });
@@ -268,6 +301,17 @@ impl Scan {
             })
     }
 
+    /// Whether a replica may have skipped the tombstone for a value that another has returned.
+    fn may_lack_tombstone(&self, unix_ms: u64) -> bool {
+        self.pages_with_gaps.iter().any(|index| {
+            let with_gaps = &self.pages[*index];
+            self.pages.iter().flat_map(|page| &page.rows).any(|(key, record)| {
+                record.is_live(unix_ms)
+                    && pages::is_missing(with_gaps, self.is_reverse(), key, record)
+            })
+        })
+    }
+
     fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         if outcome != Outcome::Reached {
             let failure = self.reading.failure(env.cx, outcome);
@@ -280,6 +324,14 @@ impl Scan {
             let page = SettlePage::new(env, (self.origin, reading.deadline), place, pages, shape);
             env.raise(CoordinatorEvent::Settle(Box::new(page)));
             return env.cx.end();
+        }
+        // A skipped record matters only where it could replace another replica's live value. That
+        // value may have been deleted, so it must not be returned before all records are compared.
+        if self.may_lack_tombstone(env.cx.unix_ms())
+            && !env.cx.omits_placement(PlacementMutant::SkippedTombstonesIgnored)
+        {
+            self.may_skip = false;
+            return self.start_again(env);
         }
         if !self.is_repeated && self.may_be_purged(env) {
             self.is_repeated = true;
@@ -344,17 +396,21 @@ impl InFlight<Coordinator> for Scan {
         match page {
             Ok(mut page) => {
                 self.voter.iter().for_each(|voter| voter.mask(env.cx, env.store, &mut page));
-                self.replica_answered(env, 0, page);
+                let skipping = self.skipping.take();
+                if let Some(read) = &skipping {
+                    env.store.learn_gaps(env.cx, read, &page);
+                }
+                self.replica_answered(env, 0, page, skipping.is_some_and(|read| read.skips));
             }
             Err(_) => self.vote(env, quorum::Input::Error { replica: 0 }),
         }
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
-        if let Body::ScanReply { rows, more, .. } = answer
+        if let Body::ScanReply { rows, more, has_skipped, .. } = answer
             && let Some(replica) = self.reading.preference.position_of(from)
         {
-            self.replica_answered(env, replica, Page { rows, more });
+            self.replica_answered(env, replica, Page { rows, more }, has_skipped);
         }
     }
 

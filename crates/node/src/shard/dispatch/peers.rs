@@ -29,7 +29,7 @@ use crate::shard::leader::relay;
 use crate::shard::operation::InFlight;
 use crate::shard::repair::compare::answer_comparison;
 use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
-use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
+use crate::shard::replica::{PageRequest, ReplicaRead, ReplicaScan, Serving};
 use crate::shard::{hints, repair, replica};
 use crate::strong::StrongMutant;
 use crate::{Body, FailureKind, Op, PlacementMutant, RequestError, Shard};
@@ -151,15 +151,9 @@ impl Shard {
             Body::ReadHints { key, .. } => {
                 self.serve(hints::HintLookup::new(&self.parts.cx, requester, &key, until));
             }
-            Body::Scan { range, limit_bytes, is_streaming, order, .. } => {
-                self.serve(ReplicaScan::new(
-                    requester,
-                    range,
-                    limit_bytes,
-                    is_streaming,
-                    order,
-                    until,
-                ));
+            Body::Scan { range, limit_bytes, is_streaming, order, skips_as_of_ms, .. } => {
+                let asked = PageRequest { range, limit_bytes, is_streaming, order, skips_as_of_ms };
+                self.serve(ReplicaScan::new(requester, asked, until));
             }
             Body::Compare { partition, questions, .. } => {
                 let env = &mut self.parts.repair();

@@ -80,6 +80,10 @@ pub enum PlacementMutant {
     OldCursor,
     /// Pages are merged beyond the end of the shortest.
     RangeIgnoresReach,
+    /// A value counts although another replica may have skipped its tombstone.
+    SkippedTombstonesIgnored,
+    /// A gap stays whole when a value is written into it.
+    WritesLeaveGaps,
     /// The copy of a strong keyspace does not wait for checkpoints.
     ProposalsNotSettled,
     /// A strong keyspace's versions and time do not continue from those before the switch.

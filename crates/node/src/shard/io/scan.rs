@@ -1,7 +1,10 @@
 //! Scans that are bounded by what they examine: since a sequence number, or in either direction.
 
+use core::ops::Range;
 use core::time::Duration;
 
+use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_record::{ActorId, KeyRange, Record, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
@@ -27,6 +30,9 @@ pub struct ScanSince {
     pub as_of_ms: u64,
     /// Whether the rows of a journal may be replaced by their [summaries](Record::summary_of_row).
     pub allows_summaries: bool,
+    /// Spans of stored keys that the page may leave out, in the order of the scan. Engines ignore
+    /// them, and [`ScanSince::read_around_gaps`] skips them.
+    pub gaps: Vec<Range<Bytes>>,
 }
 
 impl ScanSince {
@@ -42,7 +48,68 @@ impl ScanSince {
             limit_rows: u32::MAX,
             as_of_ms: 0,
             allows_summaries: false,
+            gaps: Vec::new(),
         }
+    }
+
+    /// Reads the page, with one call of `read` for each part of the range between the gaps.
+    ///
+    /// # Errors
+    /// A call of `read` has failed.
+    pub fn read_around_gaps(
+        mut self,
+        mut read: impl FnMut(&Self) -> Result<ScanPage, StoreError>,
+    ) -> Result<ScanPage, StoreError> {
+        if self.gaps.is_empty() {
+            return read(&self);
+        }
+        let mut page = ScanPage::default();
+        for range in self.parts_between_gaps() {
+            if self.limit_rows == 0 || self.limit_bytes == 0 {
+                page.resume_after = page.rows.last().map(|(key, _)| key.clone());
+                assert!(page.resume_after.is_some(), "only rows can use up the limits of a page");
+                break;
+            }
+            self.range = range;
+            let mut part = read(&self)?;
+            if !part.rows.is_empty() {
+                let live = part.rows.iter().filter(|(_, record)| record.is_live(self.as_of_ms));
+                self.limit_rows = less(self.limit_rows, live.count() as u64);
+                self.limit_bytes = less(self.limit_bytes, part.examined_bytes);
+            }
+            page.rows.append(&mut part.rows);
+            page.examined_bytes += part.examined_bytes;
+            if part.resume_after.is_some() {
+                page.resume_after = part.resume_after;
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Takes the gaps out of the range. Returns the parts that remain, in the order of the scan.
+    fn parts_between_gaps(&mut self) -> Vec<KeyRange> {
+        let mut gaps = core::mem::take(&mut self.gaps);
+        if self.reverse {
+            gaps.reverse();
+        }
+        let mut parts = Vec::new();
+        let mut rest = self.range.clone();
+        for gap in gaps {
+            let end = rest.end.clone().into_iter().chain([gap.start]).min();
+            parts.push(KeyRange { end, ..rest.clone() });
+            if gap.end > rest.start {
+                rest.start = gap.end;
+                rest.after_start = false;
+            }
+        }
+        parts.push(rest);
+        // A gap can extend beyond either end of the range.
+        parts.retain(|part| part.end.as_ref().is_none_or(|end| part.start < *end));
+        if self.reverse {
+            parts.reverse();
+        }
+        parts
     }
 
     /// Reads a replica's page for a coordinator.
@@ -63,10 +130,19 @@ impl ScanSince {
                 limit_rows: u32::MAX,
                 as_of_ms: 0,
                 allows_summaries: false,
-            } => ShardEffect::Scan { op, range, limit_bytes, until },
+                gaps,
+            } if gaps.is_empty() => ShardEffect::Scan { op, range, limit_bytes, until },
             scan => ShardEffect::ScanSince { op, scan: Box::new(scan), until },
         }
     }
+}
+
+/// What remains of a limit after `used` of it. `u32::MAX` stands for no limit, and stays.
+fn less(limit: u32, used: u64) -> u32 {
+    if limit == u32::MAX {
+        return limit;
+    }
+    limit.saturating_sub(used.try_into().unwrap_or(u32::MAX))
 }
 
 /// The result of a [`ScanSince`]. It can be empty although the range continues.

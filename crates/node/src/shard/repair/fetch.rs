@@ -189,9 +189,14 @@ impl Fetch {
             limit_bytes = PAGE_BYTES.min(since.window_bytes / 2);
         }
         let message = match &self.wanted {
-            Selection::Everything => {
-                Body::Scan { op, range, limit_bytes, is_streaming: true, order: None }
-            }
+            Selection::Everything => Body::Scan {
+                op,
+                range,
+                limit_bytes,
+                is_streaming: true,
+                order: None,
+                skips_as_of_ms: None,
+            },
             Selection::Parts(parts) => {
                 let parts = parts[..].into();
                 let since = self.since.map(Box::new);

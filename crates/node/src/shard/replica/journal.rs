@@ -164,7 +164,7 @@ impl JournalAccess {
     }
 
     fn page(&self, Page { rows, more }: Page) -> Body {
-        Body::ScanReply { op: self.requester.op, rows, more, digest: None }
+        Body::ScanReply { op: self.requester.op, rows, more, digest: None, has_skipped: false }
     }
 }
 

@@ -104,6 +104,7 @@ pub(crate) fn finish(
     left_out: Result<Vec<usize>, StoreError>,
 ) -> Option<(Op, Result<Rows, StoreError>)> {
     let Backfill { op, place, rows, items, delayed } = store.backfill.take()?;
+    store.gaps.backfilled();
     for key in delayed {
         store.raise(cx, StoreEvent::Load { key, in_background: true });
     }

@@ -1,5 +1,5 @@
 //! Changes to stored records. Each one updates the log, the overlay, the cached versions, the
-//! Merkle trees and the garbage index together.
+//! gaps, the Merkle trees and the garbage index together.
 
 use kvorum_cluster::{GcMutant, StoreError};
 use kvorum_record::{HINTS_KEYSPACE, Record, StoredKey};
@@ -52,6 +52,7 @@ impl Store {
             self.changes.appended(key, seq);
         }
         self.versions.appended(key, Some(record));
+        self.gaps.appended(cx, key, record, seq);
         self.overlay.appended(key.clone(), Some(record.clone()), seq);
         cx.emit(ShardEffect::Append { seq, key: key.clone(), record: record.clone() });
     }

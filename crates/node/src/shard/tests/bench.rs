@@ -44,6 +44,8 @@ pub(super) struct Bench {
     pub(super) holds_batches: bool,
     /// Number of scans that the shard has requested.
     pub(super) scans: usize,
+    /// Number of records that those scans have read.
+    pub(super) scanned_rows: usize,
     requests: u64,
     replies: Vec<(u64, ClientResponse)>,
     sent: Vec<(u64, Lane, Body)>,
@@ -97,6 +99,7 @@ impl Bench {
             held: VecDeque::new(),
             holds_batches: false,
             scans: 0,
+            scanned_rows: 0,
             requests: 0,
             replies: Vec::new(),
             sent: Vec::new(),
@@ -192,6 +195,9 @@ impl Bench {
                 ShardEffect::Load { .. } | ShardEffect::Scan { .. } => {
                     inputs.push_back(self.read(effect));
                 }
+                ShardEffect::ScanSince { ref scan, .. } if !scan.gaps.is_empty() => {
+                    inputs.push_back(self.read(effect));
+                }
                 ShardEffect::Report(Report::Hints { queues, .. }) => self.queues = queues,
                 ShardEffect::Report(report) => self.reports.push(report),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
@@ -224,14 +230,23 @@ impl Bench {
     }
 
     /// The engine's response to a read.
-    fn read(&self, effect: ShardEffect) -> ShardInput {
+    fn read(&mut self, effect: ShardEffect) -> ShardInput {
         match effect {
             ShardEffect::Load { op, key, .. } => {
                 ShardInput::Loaded { op, result: Ok(self.store.get(&key).cloned()) }
             }
             ShardEffect::Scan { op, range, limit_bytes, .. } => {
                 let page = page(&self.store, &range, limit_bytes);
+                self.scanned_rows += page.rows.len();
                 ShardInput::Scanned { op, result: Ok(page) }
+            }
+            ShardEffect::ScanSince { op, scan, .. } => {
+                let result = scan.read_around_gaps(|part| {
+                    let page = page(&self.store, &part.range, part.limit_bytes);
+                    self.scanned_rows += page.rows.len();
+                    Ok(crate::ScanPage::of(page))
+                });
+                ShardInput::ScannedSince { op, result }
             }
             other => panic!("{other:?} is not an engine read"),
         }

@@ -7,6 +7,7 @@ mod conversion;
 mod data_centres;
 mod defaults;
 mod forward;
+mod gaps;
 mod get;
 mod issuer;
 mod late_nodes;

@@ -25,7 +25,14 @@ fn read() -> Body {
 
 fn scan() -> Body {
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PARTITION, b"", None);
-    Body::Scan { op: their_op(1), range, limit_bytes: 1000, is_streaming: false, order: None }
+    Body::Scan {
+        op: their_op(1),
+        range,
+        limit_bytes: 1000,
+        is_streaming: false,
+        order: None,
+        skips_as_of_ms: None,
+    }
 }
 
 fn forward() -> Body {

@@ -128,7 +128,14 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
     let range = KeyRange::of_partition(key("k").keyspace(), key("k").partition(), b"", None);
     let reads = [
         Body::Read { op: their_op(1), key: key("k"), known: None, fallback_for: None },
-        Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: false, order: None },
+        Body::Scan {
+            op: their_op(2),
+            range,
+            limit_bytes: 1000,
+            is_streaming: false,
+            order: None,
+            skips_as_of_ms: None,
+        },
     ];
     for read in reads {
         bench.peer(2, read);

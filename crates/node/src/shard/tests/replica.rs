@@ -138,7 +138,14 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
         for message in [
             their_write(1, key.clone(), record(0, "v")),
             Body::Read { op: their_op(1), key, known: None, fallback_for: None },
-            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
+            Body::Scan {
+                op: their_op(1),
+                range,
+                limit_bytes: 1,
+                is_streaming: false,
+                order: None,
+                skips_as_of_ms: None,
+            },
         ] {
             bench.peer(2, message);
             if partition == 0 {
@@ -168,7 +175,14 @@ fn a_scan_with_an_invalid_range_is_rejected() {
         let range = KeyRange { start, after_start, end };
         bench.peer(
             2,
-            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
+            Body::Scan {
+                op: their_op(1),
+                range,
+                limit_bytes: 1,
+                is_streaming: false,
+                order: None,
+                skips_as_of_ms: None,
+            },
         );
         assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
     }
@@ -189,6 +203,7 @@ fn the_page_size_is_clamped() {
                 limit_bytes,
                 is_streaming: false,
                 order: None,
+                skips_as_of_ms: None,
             },
         );
         let Some(ShardEffect::Scan { limit_bytes, .. }) = bench.held.back() else {
@@ -219,7 +234,7 @@ fn responses_to_unknown_operations_are_ignored() {
         for message in [
             Body::WriteReply { op, newest: dot(400) },
             Body::ReadReply { op, record: Some(record(400, "v")) },
-            Body::ScanReply { op, rows: vec![], more: true, digest: None },
+            Body::ScanReply { op, rows: vec![], more: true, digest: None, has_skipped: false },
             Body::ForwardReply {
                 op,
                 response: crate::ClientResponse::Failed(crate::RequestError::new(
@@ -236,7 +251,10 @@ fn responses_to_unknown_operations_are_ignored() {
         bench.handle(ShardInput::Scanned { op, result: Ok(Default::default()) });
     }
     // Live operations, but the wrong kind of response, or from a node that was not queried.
-    bench.peer(2, Body::ScanReply { op: get_op, rows: vec![], more: true, digest: None });
+    bench.peer(
+        2,
+        Body::ScanReply { op: get_op, rows: vec![], more: true, digest: None, has_skipped: false },
+    );
     bench.peer(2, Body::ReadReply { op: put_op, record: None });
     bench.peer(5, Body::ReadReply { op: get_op, record: None });
     bench.peer(5, Body::WriteReply { op: put_op, newest: dot(400) });

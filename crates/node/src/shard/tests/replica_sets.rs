@@ -245,8 +245,14 @@ fn a_resync_sees_every_acknowledged_write() {
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     bench.lost(&[3]);
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
-    let scan =
-        Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: true, order: None };
+    let scan = Body::Scan {
+        op: their_op(2),
+        range,
+        limit_bytes: 1000,
+        is_streaming: true,
+        order: None,
+        skips_as_of_ms: None,
+    };
     bench.peer(3, scan);
     assert_eq!(bench.sent(), [], "the scan waits for the pending write");
     bench.sync();
@@ -299,8 +305,14 @@ fn a_log_failure_rejects_all_waiting_requests() {
     let mut bench = Bench::node(1);
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
-    let scan =
-        Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: true, order: None };
+    let scan = Body::Scan {
+        op: their_op(2),
+        range,
+        limit_bytes: 1000,
+        is_streaming: true,
+        order: None,
+        skips_as_of_ms: None,
+    };
     bench.peer(3, scan);
     bench.handle(ShardInput::LogFailed(StoreError::Io("gone".into())));
     let sent = bench.sent();

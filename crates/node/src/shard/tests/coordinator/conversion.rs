@@ -60,7 +60,14 @@ fn a_replica_discards_reads_of_the_old_data_that_finish_late() {
     let op = their_op(1);
     for read in [
         Body::Read { op, key, known: None, fallback_for: None },
-        Body::Scan { op, range, limit_bytes: 1000, is_streaming: false, order: None },
+        Body::Scan {
+            op,
+            range,
+            limit_bytes: 1000,
+            is_streaming: false,
+            order: None,
+            skips_as_of_ms: None,
+        },
     ] {
         let mut bench = Bench::node(1);
         bench.hold_reads = true;

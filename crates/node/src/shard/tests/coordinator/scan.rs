@@ -26,7 +26,7 @@ fn row(name: &str, record: &Record) -> (StoredKey, Record) {
 }
 
 fn page(op: Op, rows: &[(StoredKey, Record)], more: bool) -> Body {
-    Body::ScanReply { op, rows: rows.to_vec(), more, digest: None }
+    Body::ScanReply { op, rows: rows.to_vec(), more, digest: None, has_skipped: false }
 }
 
 fn found(response: &ClientResponse) -> (Vec<String>, Option<String>) {

@@ -49,7 +49,7 @@ pub(in crate::shard::tests) fn page(bench: &mut Bench) -> (u64, Op, KeyRange) {
 
 fn page_of(op: Op, rows: Vec<(StoredKey, Record)>, more: bool) -> Body {
     let digest = Some(Digest::of_rows(&rows));
-    Body::ScanReply { op, rows, more, digest }
+    Body::ScanReply { op, rows, more, digest, has_skipped: false }
 }
 
 /// Responds to every request with an empty page. Returns the queried nodes and partitions.
@@ -136,8 +136,15 @@ fn a_corrupt_foreign_or_unsorted_page_is_discarded() {
             rows: rows(),
             more: false,
             digest: Some(Digest([0; 16])),
+            has_skipped: false,
         }),
-        Box::new(|op| Body::ScanReply { op, rows: rows(), more: false, digest: None }),
+        Box::new(|op| Body::ScanReply {
+            op,
+            rows: rows(),
+            more: false,
+            digest: None,
+            has_skipped: false,
+        }),
         Box::new(|op| page_of(op, foreign.clone(), false)),
         Box::new(|op| page_of(op, rows().into_iter().rev().collect(), false)),
         Box::new(|op| page_of(op, [rows(), rows()].concat(), false)),
@@ -321,11 +328,15 @@ fn a_recovering_node_serves_resync_scans() {
         limit_bytes: 1000,
         is_streaming,
         order: None,
+        skips_as_of_ms: None,
     };
     bench.peer(2, scan(true));
     let Page { rows, more } = Page { rows: vec![(key("a"), record(0, "v"))], more: false };
     let digest = Some(Digest::of_rows(&rows));
-    assert_eq!(bench.sent(), [(2, Body::ScanReply { op: their_op(1), rows, more, digest })]);
+    assert_eq!(
+        bench.sent(),
+        [(2, Body::ScanReply { op: their_op(1), rows, more, digest, has_skipped: false })]
+    );
     bench.peer(2, scan(false));
     let sent = bench.sent();
     let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
