@@ -100,7 +100,7 @@ pub(crate) fn with_remedy(error: &Error, database: Database, view: &View) -> Err
     if keyspace.is_none() {
         text += &format!(
             " or, while it does not exist, `kvctl keyspace create {name} --mode strong \
-                 --placement single --max-pair 1MiB`"
+                 --placement single`"
         );
     }
     error.reworded(text)

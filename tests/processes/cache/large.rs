@@ -26,6 +26,37 @@ fn a_string_may_have_64_mib() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn a_database_from_kvctl_gets_the_limits_of_one_from_the_redis_port() {
+    let cluster = start(1, &["--memory", "1GiB"]);
+    let kvctl = |line: &str| cluster.run("n1", &words(line));
+    let value = noise(2 * MIB, 0);
+    let set = |database, bytes| {
+        connect(cluster.node("n1"), database).call(&["SET", "k", &value[..bytes]])
+    };
+
+    // A creation can be repeated.
+    for _ in 0..2 {
+        kvctl("keyspace create db1 --mode strong");
+        kvctl("keyspace create db2 --mode strong --placement key");
+    }
+    assert_eq!(set(1, 2 * MIB), Value::ok());
+    assert_eq!(set(2, MIB / 2), Value::ok());
+
+    kvctl("keyspace create db3 --mode strong --max-pair 2KiB");
+    set(3, 4096).assert_error("ERR");
+
+    // A restore recreates a database that has the cluster's limit as it was.
+    kvctl("keyspace alter db3 --max-pair default");
+    assert_eq!(set(3, 4096), Value::ok());
+    kvctl("keyspace create db3 --mode strong");
+    let backup = cluster.path("backup").display().to_string();
+    kvctl(&format!("backup create {backup}"));
+    kvctl(&format!("restore {backup} -k db3 --into db4"));
+    set(4, MIB / 2).assert_error("ERR");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn backups_exports_and_imports_carry_large_values_and_flags() {
     let cluster = start(1, &["--memcached-keyspace", "db0"]);
     let kvctl = |line: &str| cluster.run("n1", &words(line));

@@ -229,7 +229,7 @@ impl Admin {
     /// that exists keeps its placement, so that its creation can be repeated through any node.
     pub(crate) fn default_strong_placement(&self, name: &str) -> Placement {
         let view = self.view();
-        let setting = if Database::all().any(|database| database.keyspace() == name) {
+        let setting = if is_redis_database(name) {
             self.node.new_database_placement()
         } else if name == kvorum_memcached::DEFAULT_KEYSPACE {
             Placement::Single(PartitionId(0))
@@ -243,23 +243,53 @@ impl Admin {
             (None, placement) => placement,
         }
     }
+
+    /// Gives a strong keyspace that will be a Redis database the size limits that the Redis port
+    /// would give it, unless its creator has chosen `pair_bytes`.
+    pub(crate) fn add_database_limits(
+        &self,
+        name: &str,
+        placement: Placement,
+        options: &mut KeyspaceOptions,
+    ) {
+        if !is_redis_database(name) || options.pair_bytes.flatten().is_some() {
+            return;
+        }
+        let view = self.view();
+        match view.catalog.by_name(name) {
+            None => set_database_limits(placement, options),
+            // Repeating a creation must succeed, also if it was made with the cluster's limit.
+            Some(existing) => {
+                if view.catalog.pair_bytes(existing.id).is_some() {
+                    options.pair_bytes = Some(Some(*PAIR_BYTES_RANGE.end()));
+                }
+            }
+        }
+    }
+}
+
+fn is_redis_database(name: &str) -> bool {
+    Database::all().any(|database| database.keyspace() == name)
+}
+
+/// Sets the highest size limits. Only a keyspace with journals can have large strings.
+fn set_database_limits(placement: Placement, options: &mut KeyspaceOptions) {
+    options.pair_bytes = Some(Some(*PAIR_BYTES_RANGE.end()));
+    if placement != Placement::Key {
+        options.cache.max_value_bytes.get_or_insert(CacheSettings::MAX_VALUE_BYTES);
+    }
 }
 
 fn creation_of(admin: &Admin, name: &str, cache: Option<CacheSettings>) -> KeyspaceChange {
     // Whether a Redis database evicts must not depend on which protocol writes to it first.
-    let mut cache = cache.filter(|_| Database::all().all(|other| other.keyspace() != name));
+    let cache = cache.filter(|_| !is_redis_database(name));
     let placement = match cache {
         Some(_) => Placement::Single(admin.view().least_used_partition(name)),
         None => admin.default_strong_placement(name),
     };
-    if placement != Placement::Key {
-        cache.get_or_insert_default().max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
-    }
-    let options = KeyspaceOptions {
-        pair_bytes: Some(Some(*PAIR_BYTES_RANGE.end())),
-        cache: cache.unwrap_or_default(),
-        ..KeyspaceOptions::default()
-    };
+    let cache = CacheSettings { max_value_bytes: None, ..cache.unwrap_or_default() };
+    let mut options = KeyspaceOptions { cache, ..KeyspaceOptions::default() };
+    set_database_limits(placement, &mut options);
     KeyspaceChange::create_with(name, Mode::Strong, placement, options)
 }
 

@@ -171,12 +171,15 @@ pub(super) async fn create(
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = request.keyspace.unwrap_or_default();
     let replication = replication_from_wire(&keyspace.replication, request.force)?;
-    let (mode, options) = creation_from_wire(&keyspace)?;
+    let (mode, mut options) = creation_from_wire(&keyspace)?;
     let placement = if keyspace.placement.is_empty() && mode == Mode::Strong {
         admin.default_strong_placement(&keyspace.name)
     } else {
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
+    if mode == Mode::Strong {
+        admin.add_database_limits(&keyspace.name, placement, &mut options);
+    }
     let boundaries = boundaries_from_wire(keyspace.ranges.as_ref())?;
     let ranges = match placement {
         // Like the placement of a database that exists, its ranges need not be repeated.
