@@ -54,24 +54,31 @@ impl Preference {
         min_replicas: Option<u8>,
     ) -> String {
         let need = requirement.minimum();
+        let up = self.all().difference(self.down());
+        let level = lower_level(up.len(), need, min_replicas);
+        let outage = self.describe_outage(requirement, shortfall);
+        format!("needs {need} of {} replicas; {outage}{level}", self.len())
+    }
+
+    /// The cause and its remedies, if `shortfall` of the replicas that are down are required:
+    /// `n2 and n3 are down. Start one`.
+    pub(crate) fn describe_outage(&self, requirement: &Requirement, shortfall: usize) -> String {
         let down = self.down();
-        let up = self.all().difference(down);
         let start = match (down.len(), shortfall) {
             (0 | 1, _) => "Start it".to_owned(),
             (_, 0 | 1) => "Start one".to_owned(),
             (all, shortfall) if shortfall >= all => "Start them".to_owned(),
             (_, shortfall) => format!("Start {shortfall} of them"),
         };
-        let level = lower_level(up.len(), need, min_replicas);
         let down = self.describe_down();
         let centre = self.needed_centre(requirement).unwrap_or_default();
-        format!("needs {need} of {} replicas; {down}{centre}. {start}{level}", self.len())
+        format!("{down}{centre}. {start}")
     }
 
     /// The cause and its remedies, if a majority is out of reach because of one data centre.
     fn needed_centre(&self, requirement: &Requirement) -> Option<String> {
         let majority = QuorumSet { members: self.all(), need: (self.len() / 2 + 1) as u8 };
-        if requirement.sets() != [majority] {
+        if !requirement.sets().contains(&majority) {
             return None;
         }
         let centre = self.missing_centre()?;

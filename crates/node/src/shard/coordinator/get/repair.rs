@@ -141,11 +141,18 @@ impl Get {
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (answered, failed, silent) = (repair.answered(), repair.failed(), repair.open());
         let preference = &self.reading.preference;
-        let missing = preference.missing(Standing { answered, failed, silent, outcome });
+        let requirement = repair.requirement();
+        let reachable = preference.all().difference(preference.down()).union(answered);
+        let cause = if requirement.is_met(reachable) {
+            let missing = preference.missing(Standing { answered, failed, silent, outcome });
+            format!("{missing}. Try again")
+        } else {
+            preference.describe_outage(requirement, requirement.missing(reachable))
+        };
         let message = format!(
             "the read needs its result to be durable on {} of {} replicas, but it is on {}; \
-             {missing}. Try again",
-            repair.requirement().minimum(),
+             {cause}",
+            requirement.minimum(),
             preference.len(),
             answered.len(),
         );

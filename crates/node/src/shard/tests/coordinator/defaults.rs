@@ -66,6 +66,23 @@ fn an_unnamed_level_needs_both_of_two_centres_and_its_error_names_the_remedies()
 }
 
 #[test]
+fn a_write_back_that_needs_a_lost_centre_names_the_same_remedies() {
+    let layout = Some(two_centres(true));
+    let mut bench = Bench::new(Setup { layout, down: vec![4, 5, 6], ..Setup::default() });
+    let stored = record(0, "new");
+    bench.store.insert(key("k"), stored.clone());
+    bench.ask(strict(get("k", Level::LocalQuorum)));
+    let (asked, op) = bench.asked();
+    for node in asked {
+        bench.peer(node, holds(op, &stored));
+    }
+    let reply = bench.reply();
+    for words in ["durable on 4 of 6", "data centre far is down", "-w local_quorum", "Start one"] {
+        assert!(failure(&reply).message.contains(words), "{reply:?}");
+    }
+}
+
+#[test]
 fn a_partition_without_any_copy_rejects_even_a_write_at_level_one() {
     let blank = [1, 2, 3].into_iter().map(NodeId);
     let lost = blank.fold((*layout(3, true)).clone(), |layout, id| layout.with_blank(id, ROW));
