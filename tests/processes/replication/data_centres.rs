@@ -33,8 +33,8 @@ fn assert_unavailable(cluster: &Cluster, request: &[&str], missing: &[&str]) {
 fn sent_bytes(cluster: &Cluster, node: &str, dc: &str) -> Option<(f64, f64)> {
     let label = format!(r#"dc="{dc}""#);
     let node = cluster.node(node);
-    let before = node.metric_with("kvorum_centre_sent_uncompressed_bytes_total", &label)?;
-    Some((before, node.metric_with("kvorum_centre_sent_bytes_total", &label)?))
+    let before = node.metric_with("kvorum_dc_sent_uncompressed_bytes_total", &label)?;
+    Some((before, node.metric_with("kvorum_dc_sent_bytes_total", &label)?))
 }
 
 #[test]
@@ -172,7 +172,9 @@ mod acceptance {
             assert_eq!(cluster.run(node, &strict), value);
         }
         // A strict read writes its result back at the keyspace's write level, which is `quorum`.
-        assert_unavailable(&cluster, &["get", "alone", "-r", "local_quorum", "--strict"], &THERE);
+        let strict = ["get", "alone", "-r", "local_quorum", "--strict"];
+        assert_unavailable(&cluster, &strict, &THERE);
+        assert_unavailable(&cluster, &strict, &["data centre dc2", "-w local_quorum"]);
         assert_unavailable(&cluster, &["put", "k", "w"], &["data centre dc2", "local_quorum"]);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum"], &THERE);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum", "--strict"], &THERE);

@@ -50,12 +50,12 @@ impl CentreTraffic {
         };
         [
             figure(
-                "kvorum_centre_sent",
+                "kvorum_dc_sent",
                 "Bytes of data sent to each other data centre, after compression",
                 |bytes| &bytes.sent,
             ),
             figure(
-                "kvorum_centre_sent_uncompressed",
+                "kvorum_dc_sent_uncompressed",
                 "Bytes of data sent to each other data centre, before compression",
                 |bytes| &bytes.uncompressed,
             ),
