@@ -35,9 +35,12 @@ use crate::{across, by_group, route};
 const FAILED_WATCH: &str = "the WATCH before it has failed; repeat the WATCH, or send UNWATCH";
 const OTHER_THAN_WATCHED: &str = "after WATCH, a transaction can touch only the watched key, \
     because transactions are atomic for each key only; keep the values in one key, such as a hash";
-const SEVERAL_KEYS: &str = "it cannot be atomic, because it is not confined to one key, or with \
-    placement `tag` to one slot; run `kvctl keyspace convert DB --placement single`, or accept \
-    partial transactions with --redis-single-key-transactions false";
+/// For placement `key`. [`crate::by_key::with_remedy`] appends the command for a conversion.
+const SEVERAL_KEYS: &str = "it cannot be atomic, because it is not confined to one key \
+    (--redis-single-key-transactions false accepts partial transactions)";
+const SEVERAL_SLOTS: &str = "it cannot be atomic, because it is not confined to one slot of one \
+    database; run `kvctl keyspace convert DB --placement single`, or accept partial transactions \
+    with --redis-single-key-transactions false";
 const SEVERAL_STAGES: &str = "it cannot be atomic, because it uses more than one database, or \
     changes a setting; use one transaction for each, or accept partial transactions with \
     --redis-single-key-transactions false";
@@ -82,8 +85,13 @@ pub(crate) async fn exec(
     let is_in_one_group = |(number, _): &(u8, Resolved)| {
         is_one_group(client.shared.placement(Database::new(*number)))
     };
-    let why_not_atomic =
-        if commands.iter().all(is_in_one_group) { SEVERAL_STAGES } else { SEVERAL_KEYS };
+    let why_not_atomic = if commands.iter().all(is_in_one_group) {
+        SEVERAL_STAGES
+    } else if commands.iter().all(|(number, _)| has_journals(Database::new(*number))) {
+        SEVERAL_SLOTS
+    } else {
+        SEVERAL_KEYS
+    };
     if flushes_others && let Err(fault) = keyspace::authorize_flush_all(Db::new(client, 0)) {
         return abort(fault);
     }

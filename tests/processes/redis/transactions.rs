@@ -87,7 +87,9 @@ fn watch_guards_one_key_and_a_transaction_on_several_is_refused() {
     client.run("WATCH k");
     exec(&mut client, &["INCR j"]).assert_error("only the watched key");
     for commands in [&["INCR k", "INCR j"][..], &["DEL k j"], &["INCR k", "FLUSHDB"]] {
-        exec(&mut client, commands).assert_error("--redis-single-key-transactions false");
+        let reply = exec(&mut client, commands);
+        reply.assert_error("--redis-single-key-transactions false");
+        assert_eq!(reply.error().matches("kvctl keyspace convert").count(), 1, "{reply:?}");
     }
     assert_eq!(client.run("MGET k j"), Value::Array(vec![Value::bulk("5"), Value::NullBulk]));
 }
