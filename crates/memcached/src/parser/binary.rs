@@ -11,6 +11,8 @@ use crate::stats::VERSION;
 /// An increment or decrement with this expiry does not create a missing item.
 const NEVER_CREATE: u32 = u32::MAX;
 const SASL_MECHANISM: &str = "PLAIN";
+/// memcached's text for this status, followed by the cause.
+const LONG_KEY: &[u8] = b"Invalid arguments: a key has at most 250 bytes";
 
 pub(super) enum Parsed {
     /// The input must first reach this size.
@@ -66,7 +68,11 @@ pub(super) fn parse(input: &mut BytesMut, max_value_bytes: usize) -> Parsed {
         input.advance(HEADER_BYTES);
         return Parsed::Refused(Request::Encoded(error(Code::UnknownCommand)), header.body_bytes);
     };
-    if header.key_bytes > MAX_KEY_BYTES || !operation.accepts(&header, value_bytes) {
+    if header.key_bytes > MAX_KEY_BYTES {
+        let response = Response { value: LONG_KEY, ..Response::error(Code::InvalidArguments) };
+        return Parsed::Whole(Request::Close(response.to_vec(header.echo)));
+    }
+    if !operation.accepts(&header, value_bytes) {
         return Parsed::Whole(Request::Close(error(Code::InvalidArguments)));
     }
 

@@ -36,6 +36,14 @@ fn packet(opcode: u8, extras: &[u8], key: &[u8], value: &[u8]) -> Vec<u8> {
     [&header, extras, key, value].concat()
 }
 
+#[test]
+fn a_long_key_in_a_packet_is_told_the_limit() {
+    let requests = parse_all(&packet(0x00, &[], &[b'k'; 251], &[]), 7);
+    let Some(Request::Close(response)) = requests.first() else { panic!("{requests:?}") };
+    assert_eq!(response[6..8], [0, 4], "the status is that of memcached");
+    assert_eq!(&response[HEADER_BYTES..], b"Invalid arguments: a key has at most 250 bytes");
+}
+
 /// Mostly well-formed, so that the connection lasts beyond its first packet.
 fn any_packet() -> impl Strategy<Value = Vec<u8>> {
     let sizes = (prop::sample::select(&[0, 1, 250][..]), prop::sample::select(&[0, 3, 401][..]));
