@@ -122,8 +122,8 @@ pub(super) static SETTINGS: [Setting; 55] = [
         key: "redis-sentinel-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for Sentinel discovery; the masters are db0 to db15, and \
-                  mymaster means db0",
+        meaning: "Listen address for Sentinel discovery; the masters db0 and mymaster are \
+                  database 0, and --redis-sentinel-masters adds others",
         allowed: "HOST:PORT, such as 127.0.0.1:26379",
         fallback: Fallback::Open("off"),
     },
@@ -207,7 +207,7 @@ pub(super) static SETTINGS: [Setting; 55] = [
         key: "memcached-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for memcached clients, with the text and meta commands",
+        meaning: "Listen address for memcached clients, with the text, meta and binary protocols",
         allowed: "HOST:PORT, such as 127.0.0.1:11211",
         fallback: Fallback::Open("off"),
     },
