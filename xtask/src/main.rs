@@ -90,7 +90,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 20] = [
+const STANDALONE: [&str; 19] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -105,11 +105,10 @@ const STANDALONE: [&str; 20] = [
     "kvorum-checkpoint",
     "kvorum-commit",
     "kvorum-register",
-    "kvorum-journal",
     "kvorum-btree",
     "kvorum-rdb",
     "kvorum-auth",
-    "kvorum-tls",
+    "kvorum-tls-client",
     "kvorum-textfile",
 ];
 
