@@ -78,6 +78,7 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     loads.push(start(old, "old-range", "-k old-range --mode counter --retry")?);
     wait_for_progress(&mut loads, Some(&increments))?;
 
+    cluster.kvctl(new, 0, &["cluster", "upgrade", "hold"])?;
     let rounds = [new, old, new];
     for step in 0..rounds.len() * NODES {
         let programs = rounds[step / NODES];
@@ -99,9 +100,6 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         cluster.wait_until_settled(new)?;
         wait_for_progress(&mut loads, Some(&increments))?;
         check_data(&cluster, old, node, &expected)?;
-        if step == 0 {
-            cluster.kvctl(new, other, &["cluster", "upgrade", "hold"])?;
-        }
         // Each version rewrites the cluster state and the tables, which the other must then read.
         cluster.kvctl(new, node, &["keyspace", "create", &format!("step{step}")])?;
         cluster.kvctl(new, node, &["compact"])?;

@@ -1,5 +1,5 @@
 //! An open cluster of 0.3.0, whose nodes and clients are on different hosts, follows the checklist
-//! of the changelog under load: `open` on each upgraded node, a hold, a rollback, and the switch.
+//! of the changelog under load: a hold, `open` on each upgraded node, a rollback, and the switch.
 
 use std::fs;
 use std::path::Path;
@@ -32,6 +32,7 @@ pub(super) fn check(old: &Programs, new: &Programs, directory: &Path) -> Result<
         println!("starting {NODES} nodes in network namespaces");
         let cluster = Cluster::start_on(&network.nodes, old, directory, &["--partitions", "16"])?;
         let mut upgrade = Upgrade::begin(cluster, old, new, directory)?;
+        upgrade.cluster.kvctl(new, 0, &["cluster", "upgrade", "hold"])?;
         upgrade.try_without_open()?;
         upgrade.restart_all(new, &["--open"])?;
         upgrade.restart_all(old, &[])?;
@@ -48,7 +49,6 @@ struct Upgrade<'a> {
     expected: Entries,
     loads: Vec<Load>,
     increments: Increments,
-    is_held: bool,
 }
 
 impl<'a> Upgrade<'a> {
@@ -70,7 +70,7 @@ impl<'a> Upgrade<'a> {
             Load::start(&cluster, new, counters, &directory.join("new-counter"))?,
         ];
         let increments = Increments::start(&cluster, directory.join("redis.jsonl"))?;
-        let mut upgrade = Self { cluster, old, new, expected, loads, increments, is_held: false };
+        let mut upgrade = Self { cluster, old, new, expected, loads, increments };
         upgrade.wait_for_progress()?;
         Ok(upgrade)
     }
@@ -93,7 +93,7 @@ impl<'a> Upgrade<'a> {
         self.cluster.wait_until_settled(self.old)
     }
 
-    /// Restarts one node after the other, and holds the switch once a new one runs.
+    /// Restarts one node after the other, and checks that the hold prevents the switch.
     fn restart_all(&mut self, programs: &Programs, flags: &[&str]) -> Result<()> {
         for node in 0..NODES {
             println!("restarting n{} from {} {flags:?}", node + 1, programs.directory().display());
@@ -101,10 +101,6 @@ impl<'a> Upgrade<'a> {
             self.wait_for_progress()?;
             self.cluster.start_node_with(node, programs, flags)?;
             self.cluster.wait_until_settled(self.new)?;
-            if !self.is_held {
-                self.cluster.kvctl(self.new, node, &["cluster", "upgrade", "hold"])?;
-                self.is_held = true;
-            }
             check_data(&self.cluster, self.old, node, &self.expected)?;
         }
         self.wait_for_progress()?;
