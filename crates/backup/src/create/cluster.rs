@@ -20,6 +20,8 @@ pub(super) struct Described {
     pub(super) partitions: u32,
     /// Without partitions.
     pub(super) keyspaces: Vec<Keyspace>,
+    /// By keyspace id: the number of its replicas in all data centres together.
+    pub(super) replicas: BTreeMap<u32, u32>,
     /// By the id of a keyspace with placement `range`: its journals.
     pub(super) journals: BTreeMap<u32, Vec<Journal>>,
     /// The version of the cluster state that `keyspaces` are from.
@@ -51,6 +53,7 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     for keyspace in keyspaces.iter().filter(|keyspace| !keyspace.ranges.is_empty()) {
         journals.insert(keyspace.id, journals_of(keyspace));
     }
+    let replicas = count_replicas(client, &keyspaces).await?;
     let keyspaces = keyspaces.into_iter().map(Keyspace::of_cluster).collect();
     let users = match retrying(|| client.export_users()).await {
         Ok(users) => Some(STANDARD.encode(users)),
@@ -66,7 +69,17 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
         Err(error) => warnings.push(Warning::OwedWritesUnknown(error.to_string())),
     }
     let (cluster, partitions) = (outline.cluster, outline.partitions);
-    Ok(Described { started_ms, cluster, partitions, keyspaces, journals, version, users, warnings })
+    Ok(Described {
+        started_ms,
+        cluster,
+        partitions,
+        keyspaces,
+        replicas,
+        journals,
+        version,
+        users,
+        warnings,
+    })
 }
 
 pub(super) async fn keyspaces(client: &Client) -> Result<Keyspaces, Error> {
@@ -91,6 +104,21 @@ async fn check_rights(client: &Client) -> Result<(), Error> {
     } else {
         Err(Error::NotAllKeyspaces { user: identity.user })
     }
+}
+
+/// Counts in the routing table, because a bare replication factor applies to each data centre, and
+/// a centre may have fewer nodes. The table is read after `keyspaces`, so that it has their pools.
+async fn count_replicas(
+    client: &Client,
+    keyspaces: &[kvorum_client::Keyspace],
+) -> Result<BTreeMap<u32, u32>, Error> {
+    let outline = retrying(|| client.outline()).await;
+    let outline = outline.map_err(|error| Error::cluster("count the replicas", error))?;
+    let mut replicas = BTreeMap::new();
+    for keyspace in keyspaces {
+        replicas.insert(keyspace.id, outline.replicas_of(keyspace).iter().sum());
+    }
+    Ok(replicas)
 }
 
 fn journals_of(keyspace: &kvorum_client::Keyspace) -> Vec<Journal> {

@@ -180,8 +180,8 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) fn new(client: &Client, described: &Described, level: Option<Level>) -> Cluster {
         let reader = |keyspace: &Keyspace| {
-            let level =
-                level.unwrap_or_else(|| default_level(&keyspace.replication, keyspace.min_read));
+            let replicas = described.replicas[&keyspace.id];
+            let level = level.unwrap_or_else(|| default_level(replicas, keyspace.min_read));
             let level = (keyspace.mode != "strong").then_some(level);
             (keyspace.id, (client.in_keyspace(&keyspace.name), level, keyspace.placement))
         };
@@ -489,11 +489,9 @@ async fn next_batch(
     }
 }
 
-/// A quorum, unless the keyspace demands more. `replication` is `3` or `dc1=3,dc2=2`.
-fn default_level(replication: &str, min_read: u32) -> Level {
-    let factors =
-        replication.split(',').filter_map(|it| it.rsplit('=').next()?.parse::<u32>().ok());
-    let majority = factors.sum::<u32>() / 2 + 1;
+/// A quorum, unless the keyspace demands more. `replicas` counts those in all data centres.
+fn default_level(replicas: u32, min_read: u32) -> Level {
+    let majority = replicas / 2 + 1;
     let minimum = u8::try_from(min_read).ok().and_then(NonZeroU8::new);
     minimum.filter(|_| min_read > majority).map_or(Level::Quorum, Level::Number)
 }
@@ -504,8 +502,14 @@ mod tests {
 
     #[test]
     fn reads_use_a_quorum_unless_the_minimum_is_higher() {
-        assert_eq!(default_level("3", 2), Level::Quorum);
-        assert_eq!(default_level("3", 3), Level::Number(NonZeroU8::new(3).unwrap()));
-        assert_eq!(default_level("dc1=3,dc2=2", 3), Level::Quorum);
+        assert_eq!(default_level(3, 2), Level::Quorum);
+        assert_eq!(default_level(3, 3), Level::Number(NonZeroU8::new(3).unwrap()));
+        assert_eq!(default_level(5, 3), Level::Quorum);
+    }
+
+    #[test]
+    fn a_minimum_that_covers_one_of_three_centres_does_not_replace_the_quorum() {
+        assert_eq!(default_level(9, 3), Level::Quorum);
+        assert_eq!(default_level(9, 6), Level::Number(NonZeroU8::new(6).unwrap()));
     }
 }
