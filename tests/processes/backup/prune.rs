@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::harness::{Place, Running, assert_same, content, fill, id_of, json_of, on_both, stderr};
+use super::harness::{
+    Gate, Place, Running, assert_same, content, fill, id_of, json_of, on_both, stderr,
+};
 use crate::harness::Cluster;
 
 const KEYS: usize = 200;
@@ -150,4 +152,26 @@ fn every_listed_backup_is_intact_after_backups_and_prunes_have_raced() {
             }
         }
     });
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_restore_fails_if_its_backup_is_pruned_meanwhile() {
+    let cluster = Cluster::start(1, &["--partitions", "64"]);
+    // The gate holds back the first writes, long before the restore has read this many keys.
+    fill(&cluster, "default", 0..10_000, VALUE_BYTES, 0);
+    let place = Place::directory();
+    let old = id_of(&place.create(&cluster, &[]));
+    place.create(&cluster, &["--full"]);
+    let gate = Gate::start(cluster.node("n1"), "key-0");
+    let mut command = place.kvctl_at(&gate.address);
+    command.args(["restore", place.location(), "-k", "default", "--into", "copy"]);
+    command.args(["--backup", &old, "--timeout", "1m"]);
+    let mut restore = Running::start(command);
+    gate.wait_until_reached();
+    assert_eq!(place.prune(&["--keep", "1"])["removed"], json!([old]));
+    gate.open();
+    let output = restore.finish();
+    assert_eq!(output.status.code(), Some(5), "{}", stderr(&output));
+    assert!(stderr(&output).contains("the restore is incomplete"), "{}", stderr(&output));
 }
