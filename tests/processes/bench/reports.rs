@@ -12,6 +12,15 @@ use crate::harness::{Cluster, assert_success, binary, block_on, client, finish};
 const SHORT: &str = "--workload a --clients 4 --ops 200 --warm-up 0s";
 
 #[test]
+fn a_load_finds_a_single_foreign_key_among_many_records() {
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "8"]);
+    cluster.run("n1", &["put", "user000000000777", "Lovelace"]);
+    let output = finish(kvbench(&cluster, "n1", "load", "--records 3000"));
+    assert_eq!(output.status.code(), Some(2), "{}", stderr_of(&output));
+    assert_eq!(cluster.run("n1", &["scan"]), "user000000000777\tLovelace\n");
+}
+
+#[test]
 fn an_unwritable_report_fails_before_the_run() {
     let mut command = binary("kvbench");
     command.args("run -e 127.0.0.1:1 --records 1 --value-size 1 --duration 1h".split(' '));

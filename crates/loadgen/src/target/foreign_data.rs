@@ -1,6 +1,7 @@
 //! Looks for another program's data that a load or a run would overwrite or evict.
 
-use kvorum_client::{GetOptions, Level};
+use bytes::Bytes;
+use kvorum_client::{Client, GetOptions, Level, ScanOptions};
 use tokio::task::JoinSet;
 
 use super::connections::open_stores;
@@ -9,18 +10,23 @@ use super::{Backend, Connections, Target};
 use crate::Error;
 use crate::workload::Dataset;
 use crate::workload::keys::Keys;
-use crate::workload::values::{TRAILER, is_generated};
+use crate::workload::values::is_generated;
 
-/// The number of records that are read at the start of a dataset, and again across its rest.
-/// Reading all would double the time of a load, and warm the caches before a run.
-const SAMPLE: u64 = 500;
-const CONCURRENT_READS: usize = 32;
+const CONCURRENT_READS: usize = 64;
 const ADVICE: &str = "nothing was written. Use another keyspace or server, or pass --force";
 
+/// Whether a store has listed its keys. If not, every record of the dataset must be read.
+#[derive(PartialEq)]
+enum Listing {
+    Complete,
+    Unavailable,
+}
+
 impl Target {
-    /// Checks that writing `dataset` would harm no application. It reads up to 1,000 of the
-    /// records, and the first keys of a Redis database that has a memory limit. Without the right
-    /// to read, it finds nothing.
+    /// Checks that writing `dataset` would harm no application. It reads every key that is named
+    /// like a record, or in a store that does not list its keys, every record of the dataset. In a
+    /// Redis database with a memory limit, it checks the names of all keys. Without the right to
+    /// read, it finds nothing.
     ///
     /// # Errors
     /// [`Error::Invalid`] if another program has written one of these keys; the target is
@@ -34,46 +40,89 @@ impl Target {
         }
         let servers = if self.backend.has_independent_servers() { self.endpoints.len() } else { 1 };
         for store in open_stores(self, Connections::PerNode, servers, true).await? {
-            #[cfg(feature = "redis")]
-            if let Store::Redis(redis) = &store {
-                for primary in redis.primaries() {
-                    check_cache(&primary).await?;
-                }
+            let mut keys = Keys::new(store.placement(&self.keyspace).await, dataset.key_prefix);
+            let listing = match &store {
+                Store::Kvorum(client) => check_keyspace(client, &keys).await?,
+                #[cfg(feature = "redis")]
+                Store::Redis(redis) => check_database(redis, &store, &keys).await?,
+                _ => Listing::Unavailable,
+            };
+            if listing == Listing::Unavailable {
+                check_keys(&store, (0..dataset.records).map(|record| keys.key(record))).await?;
             }
-            check_records(&store, &self.keyspace, dataset).await?;
         }
         Ok(())
     }
 }
 
-async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Result<(), Error> {
-    let mut keys = Keys::new(store.placement(keyspace).await, dataset.key_prefix);
+async fn check_keyspace(client: &Client, keys: &Keys) -> Result<Listing, Error> {
+    let mut scan = client.scan(ScanOptions::new().prefix(keys.common_start()));
+    loop {
+        let page = match scan.next_page().await {
+            Ok(Some(page)) => page,
+            Ok(None) => return Ok(Listing::Complete),
+            Err(_) => return Ok(Listing::Unavailable),
+        };
+        for row in page.rows.iter().filter(|row| keys.may_generate(&row.key)) {
+            for version in &row.versions {
+                check_value(&row.key, &version.value)?;
+            }
+        }
+    }
+}
+
+#[cfg(feature = "redis")]
+async fn check_database(
+    redis: &super::redis::Redis,
+    store: &Store,
+    keys: &Keys,
+) -> Result<Listing, Error> {
+    for primary in redis.primaries() {
+        // With a memory limit, the records would displace keys of any name.
+        let is_cache = primary.has_memory_limit().await;
+        let mut cursor = "0".to_owned();
+        loop {
+            let (next, listed) = match primary.scan(&cursor).await {
+                Ok(page) => page,
+                Err(error) if is_cache => return Err(Error::client("list the keys", &error)),
+                Err(_) => return Ok(Listing::Unavailable),
+            };
+            let foreign = listed.iter().find(|key| !crate::workload::keys::is_generated(key));
+            if is_cache && let Some(key) = foreign {
+                return Err(Error::Invalid(format!(
+                    "the database has a memory limit, and holds another program's keys, such as \
+                     {}, which could be evicted; {ADVICE}",
+                    key.escape_ascii()
+                )));
+            }
+            let records = listed.into_iter().filter(|key| keys.may_generate(key));
+            check_keys(store, records.map(Bytes::from)).await?;
+            if next == "0" {
+                break;
+            }
+            cursor = next;
+        }
+    }
+    Ok(Listing::Complete)
+}
+
+async fn check_keys(store: &Store, mut keys: impl Iterator<Item = Bytes>) -> Result<(), Error> {
     let reading = GetOptions::new().level(Level::One);
     let options = RequestOptions { reading, ..RequestOptions::default() };
-    let mut has_short_records = false;
-    for records in sample(dataset.records).chunks(CONCURRENT_READS) {
+    loop {
         let mut reads = JoinSet::new();
-        for record in records {
-            let key = keys.key(*record);
+        for key in keys.by_ref().take(CONCURRENT_READS) {
             let store = store.clone();
             let options = options.clone();
             reads.spawn(async move { (key.clone(), store.get(key, &options).await) });
         }
+        if reads.is_empty() {
+            return Ok(());
+        }
         for (key, result) in reads.join_all().await {
             match result {
                 Ok(None) => {}
-                // Short values are slow to recognise, so the first stands for all.
-                Ok(Some(value)) if value.len() < TRAILER && has_short_records => {}
-                Ok(Some(value)) if is_generated(&value) => {
-                    has_short_records |= value.len() < TRAILER;
-                }
-                Ok(Some(_)) => {
-                    let key = key.escape_ascii();
-                    return Err(Error::Invalid(format!(
-                        "the key {key} holds another program's value, which would be overwritten; \
-                         {ADVICE}"
-                    )));
-                }
+                Ok(Some(value)) => check_value(&key, &value)?,
                 Err(error) if error.is_denied() => return Ok(()),
                 Err(source) => {
                     let context = "cannot check the records before writing them".to_owned();
@@ -82,44 +131,36 @@ async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Resul
             }
         }
     }
-    Ok(())
 }
 
-/// In a database with a memory limit, the records would displace keys of any name.
-#[cfg(feature = "redis")]
-async fn check_cache(redis: &super::redis::Redis) -> Result<(), Error> {
-    if !redis.has_memory_limit().await {
+fn check_value(key: &[u8], value: &[u8]) -> Result<(), Error> {
+    if is_generated(value) {
         return Ok(());
     }
-    let keys = redis.first_keys().await.map_err(|error| Error::client("list the keys", &error))?;
-    match keys.iter().find(|key| !crate::workload::keys::is_generated(key)) {
-        Some(key) => Err(Error::Invalid(format!(
-            "the database has a memory limit, and holds another program's keys, such as {}, which \
-             could be evicted; {ADVICE}",
-            key.escape_ascii()
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// The numbers of the records to read.
-fn sample(records: u64) -> Vec<u64> {
-    let step = records.saturating_sub(SAMPLE).div_ceil(SAMPLE).max(1);
-    let rest = (SAMPLE..records).step_by(step as usize);
-    (0..records.min(SAMPLE)).chain(rest).collect()
+    let key = key.escape_ascii();
+    Err(Error::Invalid(format!(
+        "the key {key} holds another program's value, which would be overwritten; {ADVICE}"
+    )))
 }
 
 #[cfg(test)]
 mod tests {
+    use kvorum_client::Placement;
+
     use super::*;
 
     #[test]
-    fn a_small_dataset_is_read_whole_and_a_large_one_throughout() {
-        for records in [1, 500, 1000] {
-            assert_eq!(sample(records), Vec::from_iter(0..records));
+    fn a_listed_key_is_checked_if_any_record_could_have_it() {
+        let prefix = Dataset::new(1).key_prefix;
+        for placement in [Placement::Key, Placement::Tag] {
+            let mut keys = Keys::new(placement, prefix);
+            for record in [0, 777, Dataset::MAX_RECORDS - 1] {
+                let key = keys.key(record);
+                assert!(keys.may_generate(&key), "{key:?}");
+            }
+            for key in ["user:1", "user777", "user0000000007770", "auser000000000777"] {
+                assert!(!keys.may_generate(key.as_bytes()), "{key}");
+            }
         }
-        let large = sample(Dataset::MAX_RECORDS);
-        assert_eq!(large.len(), 1000);
-        assert!(large[999] > Dataset::MAX_RECORDS / 100 * 99);
     }
 }

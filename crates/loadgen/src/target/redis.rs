@@ -100,18 +100,9 @@ impl Redis {
         reply.is_ok_and(|(_, bytes): (String, u64)| bytes > 0)
     }
 
-    /// The first keys that a scan finds; none only if the database is empty.
-    pub(super) async fn first_keys(&self) -> Result<Vec<Vec<u8>>, Error> {
-        let mut cursor = "0".to_owned();
-        loop {
-            let mut scan = redis::cmd("SCAN");
-            scan.arg(&cursor).arg("COUNT").arg(1000);
-            let (next, keys): (String, Vec<Vec<u8>>) = self.read(b"", &scan).await?;
-            if next == "0" || !keys.is_empty() {
-                return Ok(keys);
-            }
-            cursor = next;
-        }
+    /// One step of a scan of all keys. Returns the next cursor, which is `0` at the end.
+    pub(super) async fn scan(&self, cursor: &str) -> Result<(String, Vec<Vec<u8>>), Error> {
+        self.read(b"", redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(1000)).await
     }
 
     async fn read<T: FromRedisValue>(&self, key: &[u8], command: &Cmd) -> Result<T, Error> {

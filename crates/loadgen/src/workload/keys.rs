@@ -47,6 +47,24 @@ impl Keys {
         std::format!("{}{name}", self.prefix.as_str())
     }
 
+    /// Whether `key` is that of a record with any number.
+    pub(crate) fn may_generate(&self, key: &[u8]) -> bool {
+        let Some(name) = key.strip_prefix(self.prefix.as_bytes()) else { return false };
+        let is_record = |name: &[u8]| {
+            let number = name.strip_prefix(PREFIX).filter(|_| name.len() == LENGTH);
+            number.is_some_and(|number| number.iter().all(u8::is_ascii_digit))
+        };
+        if !self.is_tagged {
+            return is_record(name);
+        }
+        match name {
+            [b'{', tag @ .., b'}', a, b, c] if tag.len() == TAG_LENGTH => {
+                is_record(&[tag, &[*a, *b, *c]].concat())
+            }
+            _ => false,
+        }
+    }
+
     /// The prefix of all records in the group of `key`.
     pub(crate) fn group(&self, key: &Bytes) -> Bytes {
         let length = if self.is_tagged { TAG_LENGTH + BRACES } else { PREFIX.len() };

@@ -4,6 +4,8 @@
 //! The 16-byte trailer holds a random number, the CRC-32 of the key and all preceding bytes, and a
 //! magic marker. Values too short for a trailer are checked only by length.
 
+use std::sync::LazyLock;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::workload::random::Random;
@@ -90,12 +92,17 @@ fn random_pool(longest: usize) -> Vec<u8> {
 }
 
 /// Whether a generator has written `value`. One that is too short for a trailer is searched in the
-/// pool, which takes milliseconds.
+/// pool, which is sorted for that on first use.
 pub(crate) fn is_generated(value: &[u8]) -> bool {
+    static WINDOWS: LazyLock<Vec<[u8; TRAILER]>> = LazyLock::new(|| {
+        let mut windows: Vec<_> = random_pool(TRAILER).array_windows().copied().collect();
+        windows.sort_unstable();
+        windows
+    });
     if value.len() >= TRAILER {
         return value.ends_with(MARK);
     }
-    value.is_empty() || random_pool(TRAILER).windows(value.len()).any(|window| window == value)
+    WINDOWS.binary_search_by(|window| window[..value.len()].cmp(value)).is_ok()
 }
 
 /// A JSON string that identifies a value: its random number or, if it has no trailer, a checksum.
