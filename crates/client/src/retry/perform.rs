@@ -405,8 +405,8 @@ fn classify(
         }
         Err(Lost::TooLong(bytes)) => {
             let message = format!(
-                "the request has {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}; split its \
-                 value"
+                "the request has {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}; send fewer \
+                 or smaller values in one request"
             );
             Err(Failed {
                 error: Error::Invalid { endpoint: endpoint(node), message },
