@@ -20,7 +20,8 @@ use crate::{Error, Format, Record, Separator};
 pub struct ReadOptions {
     /// The format; by default the one that the file's extension implies. Without such an extension,
     /// input is CSV if an option for CSV is set, JSON if it starts like that, and otherwise TSV.
-    /// By default, exports of etcd and Consul are told from other JSON by their fields.
+    /// By default, an export of etcd is told from other JSON by its fields, and JSON that looks
+    /// like an export of Consul is refused.
     pub format: Option<Format>,
     /// The text encoding; detected by default.
     pub encoding: Encoding,
@@ -188,7 +189,7 @@ impl Reader {
             return Err(Error::FormatMismatch { expected: format, found });
         }
         if options.format.is_none() && format == Format::Jsonl {
-            format = foreign::detect(&head);
+            format = foreign::detect(&head).map_err(Error::reading)?;
         }
         let from_line = options.from_line.max(1);
         let length = text.length();

@@ -16,6 +16,10 @@ use crate::read::Parser;
 use crate::{BadLine, Entry, Expiry, Loss, ReadOptions, Record, Value};
 use notes::Notes;
 
+const SHOWN_BY_SCAN: &str = "\
+    this is how `kvctl scan` shows a collection or a large value; copy such keys with `kvctl \
+    export`, or pass --format tsv to store the text as a string";
+
 /// How TSV is read.
 #[derive(Debug, Clone, Copy)]
 struct TsvOptions {
@@ -32,6 +36,8 @@ pub(crate) struct TsvReader {
     has_escapes: bool,
     /// Whether a byte-order mark at the start of a line stems from joining files.
     strips_marks: bool,
+    /// Whether the user has asked for TSV, and so for every value to be stored as a string.
+    is_explicit: bool,
     notes: Notes,
 }
 
@@ -45,7 +51,8 @@ impl TsvReader {
     ) -> io::Result<TsvReader> {
         // An export has a mark only if it needs one, and its keys may start with U+FEFF.
         let is_from_editor = text.has_mark() && !needs_mark(head);
-        if options.format.is_none() {
+        let is_explicit = options.format.is_some();
+        if !is_explicit {
             table::check(head, is_from_editor, options.from_line).map_err(malformed)?;
         }
         let options = TsvOptions { has_escapes: !options.no_escapes, from_line: options.from_line };
@@ -53,6 +60,7 @@ impl TsvReader {
             lines: Lines::new(text, 0),
             has_escapes: options.has_escapes,
             strips_marks: is_from_editor,
+            is_explicit,
             notes: Notes::new(head, options),
         })
     }
@@ -76,12 +84,13 @@ impl Parser for TsvReader {
             if !is_blank(&text) {
                 let note = self.notes.of(line.number, &text);
                 let (line, next_line) = (line.number, line.number + 1);
-                return Ok(Some(Entry {
-                    line,
-                    next_line,
-                    record: parse(&text, self.has_escapes),
-                    note,
-                }));
+                let record = match split(&text) {
+                    Ok((_, value)) if !self.is_explicit && is_shown_by_scan(value) => {
+                        Err(BadLine(SHOWN_BY_SCAN.into()))
+                    }
+                    _ => parse(&text, self.has_escapes),
+                };
+                return Ok(Some(Entry { line, next_line, record, note }));
             }
         }
         Ok(None)
@@ -109,6 +118,14 @@ fn parse(line: &[u8], has_escapes: bool) -> Result<Record, BadLine> {
     let (key, value) = split(line)?;
     let value = Value::new(decode(value).into(), Expiry::Unspecified);
     Ok(Record { key: decode(key).into(), values: vec![value] })
+}
+
+/// Whether a value has the form in which `kvctl get` and `scan` show a collection or a large value,
+/// such as `(hash) {"a": "b"}`.
+fn is_shown_by_scan(value: &[u8]) -> bool {
+    let types = ["(hash) ", "(list) ", "(set) ", "(zset) ", "(stream) ", "(string) "];
+    let rest = types.iter().find_map(|name| value.strip_prefix(name.as_bytes()));
+    rest.is_some_and(|rest| matches!(rest, [b'{' | b'[', ..]) || rest.starts_with(b"too large"))
 }
 
 /// Writes the newest value. Writes nothing for a key without values.
@@ -226,6 +243,17 @@ mod tests {
     }
 
     #[test]
+    fn a_collection_in_the_output_of_scan_is_a_bad_line() {
+        let file = "h\t(hash) {\"a\": \"b\"}\nl\t(list) too large to show\ns\t(set) in stone\n";
+        for (format, expected) in [(None, [false, false, true]), (Some(Format::Tsv), [true; 3])] {
+            let options = ReadOptions { format, ..ReadOptions::default() };
+            let reader = Reader::new(file.as_bytes(), options).unwrap();
+            let is_stored: Vec<_> = reader.map(|entry| entry.unwrap().record.is_ok()).collect();
+            assert_eq!(is_stored, expected);
+        }
+    }
+
+    #[test]
     fn a_line_of_json_comes_out_as_it_went_in() {
         for line in [&br#"k	{"a":"\"b\" \\n \\r \u00e9"}"#[..], br"k	a\\\\n", br"k\x	\\\t\"] {
             let pair = parse(line).unwrap();
@@ -313,6 +341,8 @@ mod tests {
             "\u{feff}key\tvalue\na\t1\n",
             "Stock\nkey\tvalue\na\t1\n",
             "key\tvalue\texpires_at\na\t1\t\n",
+            "id\tname\n7\tAda\n",
+            "Stock\t\nLand\tJahr\nPeru\t1821\n",
         ] {
             assert!(keys(file, 1).unwrap_err().contains("--format csv"), "{file}");
         }

@@ -177,6 +177,16 @@ impl Header {
                 top.line + 1
             ));
         }
+        // An import that resumes further down must not stumble over an ordinary entry.
+        let is_at_start = (options.from_line..=HEADER_WITHIN as u64).contains(&top.line);
+        if is_at_start && top.cells.iter().take(2).all(may_be_name) {
+            let names = self::names(top);
+            return Err(format!(
+                "line {} may be a header or an entry; for a header, pass --key '{}' --value '{}', \
+                 and otherwise --columns key,value",
+                top.line, names[0], names[1]
+            ));
+        }
         if top.line >= options.from_line {
             header.notes.push(format!(
                 "no column is called key, so each row is a key and its value; if this is a header, \
@@ -276,6 +286,12 @@ fn starts_with_title(rows: &[Row]) -> bool {
     }
     let is_spaced = |row: &Row| row.cells.get(1).is_some_and(|cell| cell.starts_with(b" "));
     is_spaced(top) && !rest.iter().all(is_spaced)
+}
+
+/// Whether a cell may name a column: it has at least two letters, and no digit.
+fn may_be_name(cell: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(cell);
+    text.chars().filter(|c| c.is_alphabetic()).count() >= 2 && !text.contains(char::is_numeric)
 }
 
 /// Padding hides a cell's quotes from the parser, so they are removed here.

@@ -267,3 +267,15 @@ fn both_layers_of_the_escapes_of_cqlsh_are_decoded() {
         assert!(error.unwrap_err().to_string().contains("Python 3.10"));
     }
 }
+
+#[test]
+fn a_first_row_of_two_words_is_neither_stored_nor_skipped_without_a_flag() {
+    for file in ["id,name\n7,Ada", "Country,Price (EUR)\nPeru,Lima"] {
+        let error = refusal(file, ReadOptions::default());
+        assert!(error.contains("line 1 may be a header or an entry"), "{error}");
+    }
+    assert_eq!(csv_with("id,name\n7,Ada", by("id", Some("name"))), [pair(2, "7", "Ada")]);
+    assert_eq!(csv_with("id,name\n7,Ada", from_line(2)), [pair(2, "7", "Ada")]);
+    let as_pairs = with_columns("key,value", ReadOptions::default());
+    assert_eq!(csv_with("apple,red", as_pairs), [pair(1, "apple", "red")]);
+}

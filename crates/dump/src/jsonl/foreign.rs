@@ -1,12 +1,15 @@
 //! The JSON that etcd and Consul export. Both have the fields `key` and `value`, like our own
 //! format, but encode the value in base64. etcd encodes the key too.
 
+use std::io;
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 
 use super::document::Documents;
 use super::{Encoding, bytes};
+use crate::error::malformed;
 use crate::format::content::HEAD;
 use crate::limits::check_json;
 use crate::{BadLine, Expiry, Format, Record, Value};
@@ -50,21 +53,27 @@ struct ConsulEntry {
 
 /// Returns the format of a JSON file that starts with `head`. Other files may have the same
 /// fields, so all entries in the head must have exactly those of an export, and valid base64.
-pub(crate) fn detect(head: &[u8]) -> Format {
+///
+/// # Errors
+/// If the file looks like an export of Consul. Anybody's JSON may have `key`, `flags` and `value`,
+/// and a word such as `test` is valid base64, so only the user knows whether to decode it.
+pub(crate) fn detect(head: &[u8]) -> io::Result<Format> {
     if is_etcd_response(head) {
-        return Format::Etcd;
+        return Ok(Format::Etcd);
     }
     let objects = objects_in(head);
     if objects.is_empty() {
-        Format::Jsonl
+        Ok(Format::Jsonl)
     } else if objects.iter().all(|object| parse_etcd(object).is_ok()) {
-        Format::Etcd
+        Ok(Format::Etcd)
     } else if head.trim_ascii_start().starts_with(b"[")
         && objects.iter().all(|object| parse_consul(object).is_ok())
     {
-        Format::Consul
+        let message = "it has the fields of `consul kv export`; pass --format consul to decode \
+                       its values from base64, or --format jsonl to store them as they are";
+        Err(malformed(message.into()))
     } else {
-        Format::Jsonl
+        Ok(Format::Jsonl)
     }
 }
 
@@ -248,12 +257,17 @@ mod tests {
     }
 
     #[test]
-    fn the_output_of_consul_is_decoded() {
+    fn the_output_of_consul_is_decoded_only_on_request() {
         let file = "[\n\t{\n\t\t\"key\": \"app/\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t},\n\
                     \t{\n\t\t\"key\": \"app/host\",\n\t\t\"flags\": 42,\n\t\t\"value\": \"ZGI=\"\n\
                     \t}\n]\n";
-        assert_eq!(accepting_loss(file), ["app/=", "app/host=db"]);
-        assert!(detected(file)[1].contains("would be lost: flags"));
+        for found in [detected(file), accepting_loss(file)] {
+            assert!(found.len() == 1 && found[0].contains("--format consul"), "{found:?}");
+        }
+        let as_consul = ReadOptions { format: Some(Format::Consul), ..ReadOptions::default() };
+        assert!(read(file, as_consul.clone())[1].contains("would be lost: flags"));
+        let accepting = ReadOptions { ignore_unknown_fields: true, ..as_consul };
+        assert_eq!(read(file, accepting), ["app/=", "app/host=db"]);
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! Refuses a spreadsheet's table that TSV would misread. Exports must import, so lines that an
-//! export may have written get notes instead, except for a header of `key` and `value`.
+//! export may have written get notes instead, except for a likely header.
 
 use super::is_blank;
 use super::notes::{cells, has_header};
 
 /// The number of lines that are inspected.
 const SAMPLE: usize = 10;
+const HEADER: &str = "looks like a header, which tsv would store as an entry";
 
 /// `is_from_editor` says that the file has a byte-order mark which an export would not have.
 pub(super) fn check(head: &[u8], is_from_editor: bool, from_line: u64) -> Result<(), String> {
@@ -25,18 +26,22 @@ pub(super) fn check(head: &[u8], is_from_editor: bool, from_line: u64) -> Result
         // In the first line the pair is far more likely a header than an exported entry.
         let is_harmless = is_pair && (number < from_line || may_be_export && number > 1);
         if names_key_and_value(line) && !is_harmless {
-            return Err(advice(number, "looks like a header, which tsv would store as an entry"));
+            return Err(advice(number, HEADER));
         }
         if number >= from_line && !is_blank(line) {
             rows.push((number, line));
         }
     }
     let Some(&(number, first)) = rows.first() else { return Ok(()) };
+    let texts: Vec<&[u8]> = rows.iter().map(|(_, line)| *line).collect();
+    let has_value = |line: &[u8]| cells(line).skip(1).any(|cell| !cell.is_empty());
+    let titles = texts.iter().position(|line| has_value(line)).unwrap_or(0);
+    if cells(texts[titles]).count() == 2 && has_header(&texts[titles..]) {
+        return Err(advice(rows[titles].0, HEADER));
+    }
     if may_be_export {
         return Ok(());
     }
-    let texts: Vec<&[u8]> = rows.iter().map(|(_, line)| *line).collect();
-    let has_value = |line: &[u8]| cells(line).skip(1).any(|cell| !cell.is_empty());
     let has_entries_after_gap =
         rows.get(1).is_some_and(|&(next, line)| next > number + 1 && has_value(line));
     // Without a tab, a title is a bad line, and is not stored.

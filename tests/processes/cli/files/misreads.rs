@@ -69,8 +69,6 @@ fn ambiguous_input_gets_one_note() {
     for (name, file, stored, words) in [
         ("f.csv", "a\tb\t\t\n", ONE, &["each row is a key and its value"][..]),
         ("f.tsv", "a\tC:\\temp\nb\tC:\\new\n", r"C:\temp", &["decoded", "--no-escapes"]),
-        ("f.tsv", "id\tname\n7\tAda\n", "Ada", &["if this is a header", "--key id"]),
-        ("f.tsv", "Land\tJahr\nPeru\t1821\n", "Peru", &["if this is a header"]),
         ("f.tsv", "a\t\"two\nlines\tb\"\n", "two", &["line 1", "quotes", "--format csv"]),
         ("f.jsonl", "", "", &["is empty"]),
     ] {
@@ -82,6 +80,8 @@ fn ambiguous_input_gets_one_note() {
     }
     for (file, stored, words) in [
         ("id\tname\ttown\n7\tA\tB\n", r"A\tB", ["line 1", "--format csv --key id"]),
+        ("id\tname\n7\tAda\n", "Ada", ["if this is a header", "--key id"]),
+        ("Land\tJahr\nPeru\t1821\n", "Peru", ["line 1", "if this is a header"]),
         ("a\tb\t\t\nc\td\t\t\n", r"b\t\t", ["line 1", "empty columns"]),
     ] {
         fixture.assert_rejects("f.tsv", file.as_bytes(), &[], &["line 1", "--format csv"]);
@@ -227,5 +227,6 @@ fn exports_of_cqlsh_etcd_and_consul_are_decoded() {
     assert_stores(&fixture, "etcd.json", etcd, &[], ["a", "b"]);
     let consul =
         b"[\n\t{\n\t\t\"key\": \"a\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"Yg==\"\n\t}\n]\n";
-    assert_stores(&fixture, "consul", consul, &[], ["a", "b"]);
+    fixture.assert_rejects("consul", consul, &[], &["base64", "--format consul"]);
+    assert_stores(&fixture, "consul", consul, &["--format", "consul"], ["a", "b"]);
 }

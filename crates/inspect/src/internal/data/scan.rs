@@ -118,7 +118,7 @@ impl ScanOutput {
         }
         if self.collections > 0 {
             notes.push(format!(
-                "note: import would read the collections above ({}) as strings; to copy them, use \
+                "note: import cannot read the collections above ({}); to copy them, use \
                  export --format jsonl",
                 number_of_keys(self.collections)
             ));
