@@ -13,7 +13,7 @@ use crate::args::{QuorumArgs, bytes};
 const PLACEMENTS: [&str; 4] = ["key", "tag", "single", "range"];
 /// These need journals, and so change the defaults of a new keyspace.
 const CACHE_FLAGS: [&str; 3] = ["max_size", "eviction", "max_value"];
-/// The default size limits of a cache are those of a keyspace that the Redis or memcached port
+/// The default limits of a cache are those of a keyspace that the Redis or memcached port
 /// creates, so that it takes the same values.
 const CACHE_PAIR_BYTES: u32 = 1 << 20;
 const CACHE_VALUE_BYTES: u64 = 64 << 20;
@@ -157,7 +157,7 @@ Lists the ranges afterwards. kvctl keyspace split pins a boundary again.")]
   kvctl keyspace alter pages --max-pair 256KiB
   kvctl keyspace alter pages --max-pair default  reset to the cluster's limit
   kvctl keyspace alter carts --sloppy            use fallback nodes if necessary
-  kvctl keyspace alter carts --default-quorum    count only replicas again
+  kvctl keyspace alter carts --reset-quorum-kind  undo --sloppy or --strict
   kvctl keyspace alter db0 --notifications Ex    publish expired keys
   kvctl keyspace alter db1 --max-size 500MB --eviction lru
   kvctl keyspace alter db0 --protect             refuse FLUSHDB and truncation
@@ -258,10 +258,10 @@ pub(crate) struct CreateArgs {
     /// 1MiB with --max-size]
     #[arg(long, value_name = "SIZE", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
-    /// Size limit of all keys and values together, such as 500MB
+    /// Maximum size of all keys and values together, such as 500MB
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_size: Option<u64>,
-    /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
+    /// Which keys are deleted at that size: the least recently used, those of them with a TTL, or
     /// none, so that writes fail
     #[arg(long, value_name = "POLICY")]
     pub(crate) eviction: Option<EvictionArg>,
@@ -339,10 +339,10 @@ pub(crate) struct AlterSettings {
     /// cluster's limit
     #[arg(long, value_name = "SIZE|default", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
-    /// Size limit of all keys and values together, such as 500MB
+    /// Maximum size of all keys and values together, such as 500MB
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_size: Option<u64>,
-    /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
+    /// Which keys are deleted at that size: the least recently used, those of them with a TTL, or
     /// none, so that writes fail
     #[arg(long, value_name = "POLICY")]
     pub(crate) eviction: Option<EvictionArg>,
@@ -365,7 +365,7 @@ pub(crate) struct AlterSettings {
     pub(crate) sloppy: bool,
     /// Undo --strict or --sloppy
     #[arg(long, conflicts_with_all = ["strict", "sloppy"])]
-    pub(crate) default_quorum: bool,
+    pub(crate) reset_quorum_kind: bool,
     /// Refuse to flush, truncate or drop the keyspace
     #[arg(long)]
     pub(crate) protect: bool,
@@ -536,7 +536,7 @@ impl AlterSettings {
             alteration = alteration.protect(self.protect);
         }
         let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
-        if quorum.consistency().is_some() || self.default_quorum {
+        if quorum.consistency().is_some() || self.reset_quorum_kind {
             alteration = alteration.consistency(quorum.consistency());
         }
         alteration
@@ -607,7 +607,7 @@ mod tests {
         assert_eq!(alter.write, Some(LevelOrDefault(Some(Level::All))));
         assert!(alter.no_ttl && alter.min_read.is_none());
         assert!(!alter.into_alteration().is_empty());
-        for flag in ["--strict", "--sloppy", "--default-quorum"] {
+        for flag in ["--strict", "--sloppy", "--reset-quorum-kind"] {
             let alone = settings(&format!("alter carts {flag}"));
             assert!(!alone.into_alteration().is_empty(), "{flag}");
         }
