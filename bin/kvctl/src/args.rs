@@ -304,7 +304,7 @@ Ctrl-C, and start them on Kvorum once it has exited with 0.")]
     #[command(after_help = "Examples:
   kvctl export dump.jsonl
   kvctl export | kvctl import - -k copy
-  kvctl export --format tsv > pairs.tsv        only keys and their newest values
+  kvctl export --format tsv > pairs.tsv        only keys and values
   kvctl export dump.jsonl --resume             resume an interrupted export
   kvctl export dump.rdb                        db0 to db15, as a snapshot for Redis
   kvctl export redis://10.0.0.5:6379/2         copy db2 to a running Redis
@@ -314,15 +314,18 @@ FILE, or a file that is standard output, gets mode 600. Keys are ordered by
 partition, then by key. An export is not a snapshot: concurrent writes may or
 may not be included.
 
-jsonl keeps everything, and import restores it. tsv omits expiry times, siblings
-and memcached flags, and stops at the first Redis collection or stream. One
-above 1 MiB passes through a file in TMPDIR, and takes several lines.
+jsonl keeps everything, and import restores it. A value above 1 MiB passes
+through a file in TMPDIR, and takes several lines. tsv has no expiry times,
+siblings or memcached flags, and stops at the first Redis collection or stream.
 
 rdb and redis://[USER:PASSWORD@]HOST[:PORT][/DB] (rediss:// for TLS) keep types,
 TTLs and consumer groups, but no siblings or memcached flags, and cannot be
 resumed. -k selects one keyspace instead of the default. In Redis, existing keys
 are overwritten, and none is deleted. Keys that it refuses are listed, and the
-exit code is 4. KVORUM_REDIS_PASSWORD can hold its password.")]
+exit code is 4. KVORUM_REDIS_PASSWORD can hold its password.
+
+Without --accept-loss, a key that would lose its expiry, siblings or flags stops
+an export to a file, and is skipped in one to Redis. The exit code is then 4.")]
     Export(ExportArgs),
     /// Create, list, verify, prune and export backups, in a directory or an S3 bucket
     #[command(after_help = "Examples:

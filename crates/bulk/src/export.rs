@@ -2,6 +2,7 @@
 
 pub(crate) mod copies;
 mod error;
+mod loss;
 pub(crate) mod rdb;
 pub(crate) mod roots;
 mod sink;
@@ -21,6 +22,7 @@ use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_am
 use crate::keyspace::find_keyspace;
 use crate::{PageFile, Retries, StopSignal, Totals};
 pub use error::ExportError;
+pub use loss::{Lost, OnLoss};
 use roots::{Fault, Snapshot, flatten_collections, root_of};
 pub use sink::Destination;
 use sink::Sink;
@@ -39,6 +41,7 @@ pub struct Export {
     /// Whether the sink has no lines yet.
     is_empty: bool,
     format: OutputFormat,
+    on_loss: OnLoss,
     keyspace: Keyspace,
     /// The ids of the cluster and the keyspace.
     origin: (String, u32),
@@ -111,10 +114,19 @@ impl Export {
             lines: Vec::new(),
             is_empty: summary.totals.records == 0,
             format,
+            on_loss: OnLoss::Refuse,
             keyspace,
             origin,
             summary,
         })
+    }
+
+    /// Sets what happens to a key whose expiry, siblings or flags the format cannot hold. By
+    /// default, the export fails.
+    #[must_use]
+    pub fn on_loss(mut self, on_loss: OnLoss) -> Export {
+        self.on_loss = on_loss;
+        self
     }
 
     /// Runs the export to its end, and calls `progress` after each record.
@@ -275,9 +287,10 @@ impl Export {
         if loss.record {
             return Err(self.unrepresentable(record.key.clone(), ValueType::from_tag(value.tag)));
         }
-        self.summary.expiries_lost += u64::from(loss.expiry);
-        self.summary.siblings_lost += u64::from(loss.siblings);
-        self.summary.flags_lost += u64::from(loss.flags);
+        if let Err(lost) = self.on_loss.admit(loss, &mut self.summary) {
+            self.sink.discard();
+            return Err(ExportError::Lossy { key: record.key.clone(), lost });
+        }
         if value.part.is_none_or(|part| part.is_last) {
             self.summary.totals.count(record.size());
         } else {

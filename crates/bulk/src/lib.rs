@@ -16,7 +16,9 @@ mod window;
 pub use export::copies::{CopyError, CopySummary, export_copies};
 pub use export::rdb::{RedisExportEvent, export_rdb, export_redis};
 pub use export::roots::flatten_next;
-pub use export::{Destination, DumpWriter, Export, ExportError, ExportSummary, to_record};
+pub use export::{
+    Destination, DumpWriter, Export, ExportError, ExportSummary, Lost, OnLoss, to_record,
+};
 pub use import::compare::{CompareError, CompareEvent, CompareSummary, Difference, compare};
 pub use import::rdb::{
     RdbChoice, RdbDatabases, RdbEvent, RdbImportError, RdbKey, RdbOptions, RdbSummary, check_rdb,

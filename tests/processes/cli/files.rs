@@ -446,6 +446,30 @@ fn an_export_rejects_a_directory_and_a_cursor_of_another_cluster() {
 }
 
 #[test]
+fn an_export_drops_siblings_or_an_expiry_only_on_request() {
+    let fixture = Fixture::new();
+    let causal = fixture.keyspace(&["--mode", "causal"]);
+    for value in ["milk", "bread"] {
+        fixture.cluster.run("n1", &["-k", &causal, "put", "cart", value]);
+    }
+    let expiring = fixture.keyspace(&[]);
+    fixture.cluster.run("n1", &["-k", &expiring, "put", "code", "7", "--ttl", "1h"]);
+    for (keyspace, name, lost) in [
+        (&causal, "carts.rdb", "siblings of `cart`"),
+        (&causal, "carts.tsv", "siblings of `cart`"),
+        (&expiring, "codes.tsv", "expiry of `code`"),
+    ] {
+        let path = fixture.directory.path().join(name);
+        let export = ["-k", keyspace, "export", path.to_str().unwrap()];
+        let refused = fixture.cluster.kvctl("n1", &export);
+        assert_eq!((refused.status.code(), path.exists()), (Some(4), false), "{name}");
+        assert_words(&refused, &[lost, "--accept-loss"]);
+        fixture.cluster.run("n1", &[&export[..], &["--accept-loss"]].concat());
+        assert!(path.exists(), "{name}");
+    }
+}
+
+#[test]
 fn ten_bad_lines_are_shown_and_the_others_counted() {
     let fixture = Fixture::new();
     let (found, output) =

@@ -37,7 +37,8 @@ fn entries(exported: &[u8]) -> Entries {
 }
 
 fn export(cluster: &Cluster, keyspace: &str, format: &str) -> Vec<u8> {
-    let output = cluster.kvctl("n1", &["-k", keyspace, "export", "--format", format]);
+    let arguments = ["-k", keyspace, "export", "--format", format, "--accept-loss"];
+    let output = cluster.kvctl("n1", &arguments);
     assert_success(&output, keyspace);
     output.stdout
 }

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kvorum_bulk::{BadRedisUrl, RedisUrl};
+use kvorum_bulk::{BadRedisUrl, OnLoss, RedisUrl};
 use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
 use kvorum_dump::{Encoding, Format, Separator};
@@ -267,6 +267,9 @@ pub(crate) struct ExportArgs {
     /// Resume an interrupted export to the same file, if there is one
     #[arg(long, requires = "file")]
     pub(crate) resume: bool,
+    /// Drop the expiry times, siblings or flags that the format cannot hold
+    #[arg(long)]
+    pub(crate) accept_loss: bool,
     /// rediss://: trust the certificates in this PEM file [default: the system's]
     #[arg(long, value_name = "FILE")]
     pub(crate) target_tls_ca: Option<PathBuf>,
@@ -282,6 +285,10 @@ pub(crate) struct ExportArgs {
 }
 
 impl ExportArgs {
+    pub(crate) fn on_loss(&self) -> OnLoss {
+        if self.accept_loss { OnLoss::Accept } else { OnLoss::Refuse }
+    }
+
     /// The destination, if it is meant as a Redis URL and not as a file.
     pub(crate) fn redis_url(&self) -> Option<Result<RedisUrl, BadRedisUrl>> {
         let text = self.file.as_ref()?.to_string_lossy();

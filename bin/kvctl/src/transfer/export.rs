@@ -27,6 +27,7 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
     if let Some(url) = url {
         return redis::run(target, url, &args).await;
     }
+    let on_loss = args.on_loss();
     let file = args.file.filter(|file| file != Path::new("-"));
     if args.resume && file.is_none() {
         return Err(Failure::new(
@@ -70,10 +71,11 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
         let keyspace = target.keyspace(&what).await?;
         let export = Export::open(client, keyspace, args.read, format, destination).await;
         let export = export.map_err(|error| failure(&target.endpoints, &name, error))?;
-        export.run(interrupt::on_signals(), show).await
+        export.on_loss(on_loss).run(interrupt::on_signals(), show).await
     } else {
         let keyspaces = keyspaces_for_rdb(target, args.has_keyspace, &what).await?;
-        export_rdb(client, &keyspaces, args.read, destination, interrupt::on_signals(), show).await
+        let stop = interrupt::on_signals();
+        export_rdb(client, &keyspaces, args.read, destination, on_loss, stop, show).await
     };
     progress.clear();
     let done = result.map_err(|error| failure(&target.endpoints, &name, error))?;

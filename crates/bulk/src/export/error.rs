@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use kvorum_client::{Bytes, Error, ValueType};
 use kvorum_dump::OutputFormat;
 
+use super::Lost;
+
 /// Why an export failed. Where `partial` names a file, the export can be resumed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -42,6 +44,15 @@ pub enum ExportError {
         value_type: ValueType,
         /// The format. TSV holds no collections, and JSON Lines those of known types.
         format: OutputFormat,
+    },
+    /// The format can hold only a part of a key, and that is not [accepted](crate::OnLoss). An
+    /// unfinished file is removed.
+    #[error("the format cannot represent the {lost} of a key")]
+    Lossy {
+        /// The first such key.
+        key: Bytes,
+        /// The part that would be lost.
+        lost: Lost,
     },
     /// The Redis that is the destination has failed.
     #[error("cannot write to Redis")]

@@ -9,18 +9,19 @@ use kvorum_rdb::Writer;
 use super::values::Values;
 use crate::import::redis::target::Dialect;
 use crate::keyspace::database_number;
-use crate::{Destination, DumpWriter, ExportError, ExportSummary, StopSignal, Totals};
+use crate::{Destination, DumpWriter, ExportError, ExportSummary, OnLoss, StopSignal, Totals};
 use encoded::{Encoded, PIECE_BYTES};
 pub use restore::{RedisExportEvent, export_redis};
 
 /// Writes keyspaces as an RDB file, and calls `progress` after each key. The keyspace `dbN` becomes
-/// database N, and any other database 0. Of siblings, only the newest is kept.
+/// database N, and any other database 0. The format has no siblings or memcached flags.
 ///
 /// Each value is from one instant, but the whole is not. The export cannot be resumed, and an
 /// unfinished file is removed.
 ///
 /// # Errors
-/// If a value cannot be read, the destination cannot be written, or a stop is requested.
+/// If a value cannot be read, the destination cannot be written, `on_loss` refuses a key, or a stop
+/// is requested.
 ///
 /// # Panics
 /// If two of the keyspaces would be the same database.
@@ -29,6 +30,7 @@ pub async fn export_rdb(
     keyspaces: &[Keyspace],
     level: Option<Level>,
     destination: Destination,
+    on_loss: OnLoss,
     mut stop: StopSignal,
     mut progress: impl FnMut(Totals),
 ) -> Result<ExportSummary, ExportError> {
@@ -45,7 +47,10 @@ pub async fn export_rdb(
             writer.select(database.into());
             let mut values = Values::new(&client.in_keyspace(keyspace.name.clone()), level);
             while let Some((key, parts)) = values.next().await? {
-                let mut value = Encoded::new(key, parts, Dialect::default(), &mut summary).await?;
+                let mut value = Encoded::new(key, parts, Dialect::default()).await?;
+                if let Err(lost) = on_loss.admit(value.loss, &mut summary) {
+                    return Err(ExportError::Lossy { key: value.key, lost });
+                }
                 writer.key(&value.key, value.expires_at_ms, value.head);
                 while let Some(piece) = value.next_piece()? {
                     writer.body(&piece);

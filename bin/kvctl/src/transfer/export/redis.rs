@@ -35,7 +35,8 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ExportArgs) -> Re
         _ => {}
     };
     let stop = interrupt::on_signals();
-    let result = export_redis(&target.client, args.read, redis, stop, on_event).await;
+    let result =
+        export_redis(&target.client, args.read, redis, args.on_loss(), stop, on_event).await;
     progress.clear();
     let done = result.map_err(|error| report::failure(&target.endpoints, &url, error))?;
 

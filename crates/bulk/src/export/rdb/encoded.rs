@@ -3,17 +3,17 @@
 use std::io::{self, Read, Seek, Write};
 
 use kvorum_client::Bytes;
-use kvorum_dump::Expiry;
+use kvorum_dump::{Expiry, Loss};
 use kvorum_rdb::{Element, Encoder, Head};
 use kvorum_redis::Kind;
 use kvorum_redis::collections::Collection;
 use kvorum_redis::collections::rdb::{encode, rdb_kind};
 use tempfile::SpooledTempFile;
 
+use crate::ExportError;
 use crate::export::values::{Parts, value_failed};
 use crate::import::redis::target::Dialect;
 use crate::pages::explained;
-use crate::{ExportError, ExportSummary};
 
 /// A body of up to this size stays in memory, and is one piece.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
@@ -23,29 +23,26 @@ pub(super) struct Encoded {
     pub(super) expires_at_ms: Option<u64>,
     pub(super) head: Head,
     pub(super) body_bytes: usize,
+    /// What the format has dropped.
+    pub(super) loss: Loss,
     body: SpooledTempFile,
 }
 
 impl Encoded {
-    /// Encodes the newest value of a key, and counts in `summary` what the format has dropped.
+    /// Encodes the newest value of a key.
     pub(super) async fn new(
         key: Bytes,
         parts: Parts,
         dialect: Dialect,
-        summary: &mut ExportSummary,
     ) -> Result<Encoded, ExportError> {
-        let result = Encoded::encode(key.clone(), parts, dialect, summary).await;
+        let result = Encoded::encode(key.clone(), parts, dialect).await;
         result.map_err(|source| value_failed(key, source))
     }
 
-    async fn encode(
-        key: Bytes,
-        parts: Parts,
-        dialect: Dialect,
-        summary: &mut ExportSummary,
-    ) -> io::Result<Encoded> {
+    async fn encode(key: Bytes, parts: Parts, dialect: Dialect) -> io::Result<Encoded> {
         let mut body = SpooledTempFile::new(PIECE_BYTES);
         let mut started = None;
+        let mut loss = Loss::default();
         let mut expires_at_ms = None;
         let mut bytes = Vec::new();
         for record in parts {
@@ -53,8 +50,8 @@ impl Encoded {
             let value = &record.values[0];
             let kind = Kind::from_tag(value.tag).ok_or_else(unknown_type)?;
             if started.is_none() {
-                summary.siblings_lost += u64::from(record.values.len() > 1);
-                summary.flags_lost += u64::from(value.flags != 0);
+                loss.siblings = record.values.len() > 1;
+                loss.flags = value.flags != 0;
             }
             let encoder = started.get_or_insert_with(|| {
                 let mut encoder = Encoder::new(rdb_kind(kind));
@@ -86,7 +83,7 @@ impl Encoded {
         body.write_all(&bytes).map_err(explained)?;
         let body_bytes = body.stream_position()? as usize;
         body.rewind()?;
-        Ok(Encoded { key, expires_at_ms, head, body_bytes, body })
+        Ok(Encoded { key, expires_at_ms, head, body_bytes, loss, body })
     }
 
     /// The next bytes of the body, or `None` after the last.

@@ -6,7 +6,7 @@ use kvorum_rdb::Writer;
 use super::encoded::{Encoded, PIECE_BYTES};
 use crate::export::values::Values;
 use crate::import::redis::target::Restored;
-use crate::{ExportError, ExportSummary, RedisTarget, StopSignal, Totals};
+use crate::{ExportError, ExportSummary, OnLoss, RedisTarget, StopSignal, Totals};
 
 /// The most commands that are sent together.
 const BATCH_KEYS: usize = 256;
@@ -26,8 +26,9 @@ pub enum RedisExportEvent<'a> {
     },
 }
 
-/// Copies every key of the client's keyspace to `target`, with its type and expiry. Of siblings,
-/// only the newest is kept. Before Redis 7, a stream loses the counters that those servers lack.
+/// Copies every key of the client's keyspace to `target`, with its type and expiry. `on_loss`
+/// decides about keys with siblings or memcached flags. Before Redis 7, a stream loses the counters
+/// that those servers lack.
 ///
 /// Each value is from one instant, and replaces its key in one step. No key is deleted, so the
 /// export can be repeated.
@@ -39,11 +40,13 @@ pub async fn export_redis(
     client: &Client,
     level: Option<Level>,
     target: RedisTarget,
+    on_loss: OnLoss,
     mut stop: StopSignal,
     on_event: impl FnMut(RedisExportEvent<'_>),
 ) -> Result<ExportSummary, ExportError> {
     let summary = ExportSummary::default();
-    let restoring = Restoring { target, queued: Vec::new(), queued_bytes: 0, summary, on_event };
+    let restoring =
+        Restoring { target, on_loss, queued: Vec::new(), queued_bytes: 0, summary, on_event };
     tokio::select! {
         result = restoring.run(Values::new(client, level)) => result,
         () = stop.requested() => Err(ExportError::Stopped { partial: None }),
@@ -52,6 +55,7 @@ pub async fn export_redis(
 
 struct Restoring<F> {
     target: RedisTarget,
+    on_loss: OnLoss,
     /// The keys whose commands wait in `target`, with their sizes.
     queued: Vec<(Bytes, usize)>,
     queued_bytes: usize,
@@ -63,7 +67,7 @@ impl<F: FnMut(RedisExportEvent<'_>)> Restoring<F> {
     async fn run(mut self, mut values: Values) -> Result<ExportSummary, ExportError> {
         let dialect = self.target.dialect();
         while let Some((key, parts)) = values.next().await? {
-            let value = Encoded::new(key, parts, dialect, &mut self.summary).await?;
+            let value = Encoded::new(key, parts, dialect).await?;
             self.restore(value).await?;
         }
         self.flush().await?;
@@ -71,6 +75,12 @@ impl<F: FnMut(RedisExportEvent<'_>)> Restoring<F> {
     }
 
     async fn restore(&mut self, mut value: Encoded) -> Result<(), ExportError> {
+        if let Err(lost) = self.on_loss.admit(value.loss, &mut self.summary) {
+            let reason =
+                format!("Redis cannot represent its {lost}; --accept-loss copies the rest");
+            self.settle(&value.key, value.size(), Restored::Refused(reason));
+            return Ok(());
+        }
         // By default, Redis does not check a payload, and would crash when it reads the wrong form.
         if value.head.has_disputed_size() && self.target.dialect().has_short_sizes.is_none() {
             let reason = "it has a field whose encoding depends on the server; allow the target's \

@@ -116,6 +116,14 @@ pub fn failure(endpoints: &str, name: &str, error: ExportError) -> Failure {
             let message = format!("cannot export to {name}: {key} is a {size}{value_type}, {why}");
             Failure::new(Exit::Refused, message)
         }
+        ExportError::Lossy { key, lost } => {
+            let message = format!(
+                "cannot export to {name}: the format cannot represent the {lost} of {}; use \
+                 --format jsonl, or pass --accept-loss to export the rest of such keys",
+                quoted(&key)
+            );
+            Failure::new(Exit::Refused, message)
+        }
         ExportError::LargeValue { key, source, partial, .. } => {
             let advice = partial.map_or_default(|path| format!("; {}", resume(&path)));
             Failure::other(format!("cannot export {} to {name}: {source}{advice}", quoted(&key)))
