@@ -259,11 +259,8 @@ impl Admin {
         match view.catalog.by_name(name) {
             None => set_database_limits(placement, options),
             // Repeating a creation must succeed, also if it was made with the cluster's limit.
-            Some(existing) => {
-                if view.catalog.pair_bytes(existing.id).is_some() {
-                    options.pair_bytes = Some(Some(*PAIR_BYTES_RANGE.end()));
-                }
-            }
+            Some(existing) if view.catalog.pair_bytes(existing.id).is_none() => {}
+            Some(_) => options.pair_bytes = Some(Some(*PAIR_BYTES_RANGE.end())),
         }
     }
 }
