@@ -167,6 +167,10 @@ impl StoredGaps {
         if dead.len() < min_tombstones && !self.is_near_gap(&covered) {
             return;
         }
+        if self.gaps.is_full() && cx.now().elapsed >= self.cleared_at + MAX_AGE_WHEN_FULL {
+            self.forget();
+            self.cleared_at = cx.now().elapsed;
+        }
 
         // The read may have missed any write that was not durable when it began. That write has
         // split the gaps of its time, but would not split a new one, which would then hide it.
@@ -180,10 +184,6 @@ impl StoredGaps {
         live.sort_unstable();
         dead.sort_unstable();
 
-        if self.gaps.is_full() && cx.now().elapsed >= self.cleared_at + MAX_AGE_WHEN_FULL {
-            self.forget();
-            self.cleared_at = cx.now().elapsed;
-        }
         for run in dead.chunk_by(|left, right| rank(&live, left) == rank(&live, right)) {
             let next = rank(&live, run[0]);
             let start = match next.checked_sub(1) {
