@@ -1,11 +1,11 @@
 # The image of a Kvorum node. Build it in the root of the repository:
 #
-#   docker build -f deploy/docker/Dockerfile -t kvorum:0.3.0 .
+#   docker build -f deploy/docker/Dockerfile -t kvorum:0.4.0 .
 #
 # or, from programs that are already built, and without pulling any image:
 #
 #   deploy/docker/rootfs.sh target/release deploy/docker/rootfs
-#   docker build -f deploy/docker/Dockerfile -t kvorum:0.3.0 --build-arg PROGRAMS=prebuilt .
+#   docker build -f deploy/docker/Dockerfile -t kvorum:0.4.0 --build-arg PROGRAMS=prebuilt .
 
 # `source` or `prebuilt`: the stage that provides the files.
 ARG PROGRAMS=source

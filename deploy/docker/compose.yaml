@@ -13,7 +13,7 @@
 name: kvorum
 
 x-node: &node
-  image: kvorum:0.3.0
+  image: kvorum:0.4.0
   pull_policy: never
   command: [run]
   restart: unless-stopped

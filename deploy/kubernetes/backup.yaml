@@ -39,7 +39,7 @@ spec:
           # The image has no shell. As an init container, `create` must succeed before `prune` runs.
           initContainers:
             - name: create
-              image: "kvorum:0.3.0"
+              image: "kvorum:0.4.0"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:
@@ -75,7 +75,7 @@ spec:
                   mountPath: /tmp
           containers:
             - name: prune
-              image: "kvorum:0.3.0"
+              image: "kvorum:0.4.0"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:

@@ -148,7 +148,7 @@ spec:
                   app.kubernetes.io/instance: "kvorum"
       containers:
         - name: kvnode
-          image: "kvorum:0.3.0"
+          image: "kvorum:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/kvnode]
           args: [run]

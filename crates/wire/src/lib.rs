@@ -86,7 +86,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 }
 
 /// The version of Kvorum that this crate belongs to, which nodes and programs report.
-pub const RELEASE: &str = "0.3.0";
+pub const RELEASE: &str = "0.4.0";
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
 pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 15..=16;

@@ -255,7 +255,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
     /// Size limit of a key and its value together, 1KiB to 1MiB [default: the cluster's limit, or
-    /// 1MiB with --max-size]
+    /// 1MiB with --max-size and for a Redis database]
     #[arg(long, value_name = "SIZE", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
     /// Maximum size of all keys and values together, such as 500MB
@@ -266,7 +266,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "POLICY")]
     pub(crate) eviction: Option<EvictionArg>,
     /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB [default: none, or
-    /// 64MiB with --max-size]
+    /// 64MiB with --max-size and for a Redis database]
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
     #[command(flatten)]
