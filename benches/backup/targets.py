@@ -73,7 +73,8 @@ class Bench:
         """Runs workload a, and returns its report."""
         report = self.directory / "report.json"
         arguments += ("--records", self.args.keys, "--value-size", self.args.value_size)
-        arguments += ("--distribution", "uniform", "--report", report)
+        # The records have imported values, which kvbench would take for another program's.
+        arguments += ("--distribution", "uniform", "--force", "--report", report)
         run(self.command("kvbench", "run", "--workload", "a", *arguments))
         return json.loads(report.read_text())
 

@@ -85,6 +85,8 @@ impl Kvbench {
         command.args(["--distribution", "uniform", "--warm-up", "0s", "--ops", &ops.to_string()]);
         // The counts of two builds are comparable only for the same keys.
         command.args(["--seed", "1"]);
+        // Its search for another program's data would be counted too.
+        command.arg("--force");
         output(command.arg("--report").arg(file.path()))?;
         let done = read(file.path())?.ops;
         ensure!(done == ops, "invalid measurement: kvbench ran {done} operations instead of {ops}");
