@@ -74,6 +74,21 @@ fn ordinary_frames_keep_their_released_encoding() {
 }
 
 #[test]
+fn a_scan_that_skips_gaps_round_trips() {
+    let mut changed = 0;
+    for mut body in samples::ordinary(0) {
+        match &mut body {
+            Body::Scan { skips_as_of_ms, .. } => *skips_as_of_ms = Some(1_800_000_000_000),
+            Body::ScanReply { has_skipped, .. } => *has_skipped = true,
+            _ => continue,
+        }
+        changed += 1;
+        assert_eq!(received(&body), body);
+    }
+    assert_eq!(changed, 3);
+}
+
+#[test]
 fn a_cause_is_sent_with_its_error() {
     let op = Op::UNNAMED;
     let refused = |failure| Body::Refused { op, failure };

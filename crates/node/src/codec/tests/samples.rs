@@ -133,7 +133,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             limit_bytes: draws.number() as u32,
             is_streaming: false,
             order: None,
-            skips_as_of_ms: Some(draws.number()),
+            skips_as_of_ms: None,
         },
         Body::Scan {
             op,
@@ -148,7 +148,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             rows: vec![(key.clone(), record.clone())],
             more: true,
             digest,
-            has_skipped: true,
+            has_skipped: false,
         },
         Body::Compare {
             op,
