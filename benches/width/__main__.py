@@ -84,7 +84,7 @@ def main() -> int:
     print(report.table(rows, plan), report.summary(rows), sep="\n\n")
     if any(row.error for row in rows):
         return 2
-    return 1 if any(row.fails_check for row in rows) else 0
+    return 1 if any(row.outgrows_job for row in rows) else 0
 
 
 if __name__ == "__main__":

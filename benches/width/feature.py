@@ -64,8 +64,6 @@ class Feature[C]:
     job: Job = Job.CONSTANT
     is_repeatable: bool = True
     """False if the request uses up the data that it works on."""
-    known_growth: str = ""
-    """Why the cost is known to grow faster than the job. The check then only lists the feature."""
 
 
 @dataclass(frozen=True)

@@ -30,7 +30,6 @@ class Plan:
 class Row:
     name: str
     allowed_growth: float
-    known_growth: str
     kvorum: dict[int, float] = field(default_factory=dict)
     """The seconds of one request, by n."""
     peer: dict[int, float] = field(default_factory=dict)
@@ -50,10 +49,6 @@ class Row:
     def outgrows_job(self) -> bool:
         return not self.error and self.growth > self.allowed_growth
 
-    @property
-    def fails_check(self) -> bool:
-        return self.outgrows_job and not self.known_growth
-
 
 def measure_scenario[C: Client](
     interface: Interface[C], scenario: Scenario[C], plan: Plan
@@ -63,7 +58,7 @@ def measure_scenario[C: Client](
         name = f"{interface.name}, {scenario.name}: {feature.name}"
         job_growth = plan.large / plan.small if feature.job is Job.LINEAR else 1
         if not plan.words or any(word in name for word in plan.words):
-            row = Row(name, MAX_GROWTH * job_growth, feature.known_growth, job=feature.job)
+            row = Row(name, MAX_GROWTH * job_growth, job=feature.job)
             chosen.append((feature, row))
     if not chosen:
         return []
@@ -73,7 +68,7 @@ def measure_scenario[C: Client](
         for row, seconds in run(interface.peer, scenario, chosen, plan.seed, n):
             row.peer[n] = seconds
     # Other work on the machine only ever adds time, so a suspect gets its better run of two.
-    if suspects := [(feature, row) for feature, row in chosen if row.fails_check]:
+    if suspects := [(feature, row) for feature, row in chosen if row.outgrows_job]:
         for row, seconds in run(interface.kvorum, scenario, suspects, plan.seed, plan.large):
             row.kvorum[plan.large] = min(row.kvorum[plan.large], seconds)
     return [row for _, row in chosen]
@@ -112,15 +107,19 @@ def seconds_per_request[C: Client](
         client.finish()
         return max(server.cpu_seconds() - before, 1e-7) / depth
 
+    # The process's CPU time would include the flushes and compactions for earlier features.
+    server.wait_until_idle()
     if not feature.is_repeatable:
-        server.wait_until_idle()
         return sample(1)
     # The first request fills caches, and may change how the value is stored.
     sample(1)
+    # One disturbed sample must not decide the depth. A request without a pipeline pays for a whole
+    # round trip, which would look like growth if it happened at only one size.
     before = time.process_time()
-    single = sample(1)
-    depth = min(int(SAMPLE_SECONDS / (single + time.process_time() - before)), MAX_DEPTH)
+    singles = [sample(1) for _ in range(3)]
+    client_seconds = (time.process_time() - before) / len(singles)
+    depth = min(int(SAMPLE_SECONDS / (min(singles) + client_seconds)), MAX_DEPTH)
     if depth == 0:
-        return statistics.median([single, sample(1), sample(1)])
+        return statistics.median(singles)
     # The median leaves out the background work for earlier requests, such as a flush.
     return statistics.median(sample(depth) for _ in range(SAMPLES))

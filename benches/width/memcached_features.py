@@ -20,7 +20,7 @@ def prepare_items(client: MemcachedClient, inputs: Inputs) -> None:
 
 
 def prepare_large(client: MemcachedClient, inputs: Inputs) -> None:
-    for key in ("read", "touched", "log"):
+    for key in ("read", "touched", "log", *(f"other:{number}" for number in range(1, 21))):
         value = inputs.text(10 * inputs.n)
         client.queue(f"set {key} 1 0 {len(value)}", value)
 
@@ -60,7 +60,9 @@ SCENARIOS = [
             command("touch touched {ttl}"),
             command("gat {ttl} touched", Job.LINEAR),
             command("append log 0 0 1; 1"),
-            command("prepend log 0 0 1; 1", Job.LINEAR),
+            # A commit keeps only the last value of a key. With one key, a pipeline would store few
+            # of the small results, and each of the large ones, which fill a commit.
+            command("prepend other:{1..20} 0 0 1; 1", Job.LINEAR),
         ],
     ),
 ]

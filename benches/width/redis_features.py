@@ -10,8 +10,6 @@ from templates import Template
 
 type RedisFeature = Feature[RedisClient]
 
-READS_FIRST = "a tree's first record is read to learn its key"
-
 
 def constant(text: str) -> RedisFeature:
     """Commands that are separated by `;`."""
@@ -29,10 +27,6 @@ def linear(text: str) -> RedisFeature:
 
 def once(feature: RedisFeature) -> RedisFeature:
     return replace(feature, is_repeatable=False)
-
-
-def known(feature: RedisFeature, why: str) -> RedisFeature:
-    return replace(feature, known_growth=why)
 
 
 def each(make: Callable[[str], RedisFeature], lines: str) -> list[RedisFeature]:
@@ -111,6 +105,15 @@ def prepare_sorted_sets(client: RedisClient, inputs: Inputs) -> None:
     fill(client, "ZADD z", enumerate(inputs.names(inputs.n)))
     fill(client, "ZADD lex", ((0, name) for name in all_names(inputs)))
     fill(client, "ZADD ten", enumerate(inputs.names(10)))
+
+
+def prepare_long_names(client: RedisClient, inputs: Inputs) -> None:
+    # Up to 1 MiB, a scan returns the whole collection in one reply. Both sizes must be above that,
+    # or the round trips of the pages would look like growth.
+    names = [name.ljust(120, "-") for name in all_names(inputs)]
+    fill(client, "HSET h", ((name, 1) for name in names))
+    fill(client, "SADD s", ([name] for name in names))
+    fill(client, "ZADD z", enumerate(names))
 
 
 def prepare_list(client: RedisClient, inputs: Inputs) -> None:
@@ -264,7 +267,6 @@ SCENARIOS = [
                 HINCRBYFLOAT h float 0.5
                 HSET h brief 1; HDEL h brief""",
             ),
-            walk("HSCAN h", "COUNT 100"),
             dump_and_restore("h"),
             *each(
                 linear,
@@ -297,7 +299,6 @@ SCENARIOS = [
                 SREM s {name}
                 SPOP s""",
             ),
-            walk("SSCAN s", "COUNT 100"),
             *each(
                 linear,
                 """SMEMBERS s
@@ -337,7 +338,6 @@ SCENARIOS = [
                 ZREM z {name}
                 ZREMRANGEBYSCORE z {ten ranks}""",
             ),
-            walk("ZSCAN z", "COUNT 100"),
             *each(
                 linear,
                 """ZRANGE z 0 -1 WITHSCORES
@@ -348,6 +348,11 @@ SCENARIOS = [
             once(linear("ZREMRANGEBYSCORE z 0 {n/2}")),
             once(linear("ZREMRANGEBYRANK lex 0 -101")),
         ],
+    ),
+    Scenario(
+        "collections of n long names",
+        prepare_long_names,
+        [walk(scan, "COUNT 100") for scan in ("HSCAN h", "SSCAN s", "ZSCAN z")],
     ),
     Scenario(
         "a list of n",
@@ -428,7 +433,7 @@ SCENARIOS = [
                 XAUTOCLAIM x g other 3600000 0
                 XADD x * f 1""",
             ),
-            known(constant("XINFO GROUPS x"), READS_FIRST),
+            constant("XINFO GROUPS x"),
             linear("HGET h {1..20}"),
         ],
     ),

@@ -37,10 +37,8 @@ def summary(rows: Sequence[Row]) -> str:
     for row in rows:
         if row.error:
             lines.append(f"failed: {row.name} ({row.error})")
-        elif row.fails_check:
-            lines.append(f"grows too fast: {row.name} ({row.growth:.1f} times)")
         elif row.outgrows_job:
-            lines.append(f"known to grow: {row.name} ({row.growth:.1f} times; {row.known_growth})")
+            lines.append(f"grows too fast: {row.name} ({row.growth:.1f} times)")
     if not any(row.error or row.outgrows_job for row in rows):
         lines.append(f"No cost grows over {MAX_GROWTH} times as fast as its job.")
     return "\n".join(lines)
