@@ -76,7 +76,9 @@ fn create(cluster: &Cluster, keyspace: &str, placement: &str) {
 /// Asserts that a keyspace has exactly the [`entries`], each in the partition where a get looks.
 #[track_caller]
 pub(crate) fn assert_intact(cluster: &Cluster, keyspace: &str) {
-    let export = run(cluster, &format!("-k {keyspace} export --format tsv --timeout 60s"));
+    // The callers check expiries themselves.
+    let export = format!("-k {keyspace} export --format tsv --accept-loss --timeout 60s");
+    let export = run(cluster, &export);
     let mut lines: Vec<&str> = export.split_inclusive('\n').collect();
     lines.sort_unstable();
     assert_eq!(lines.concat(), entries(), "{keyspace}");
