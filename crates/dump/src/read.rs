@@ -20,8 +20,8 @@ use crate::{Error, Format, Record, Separator};
 pub struct ReadOptions {
     /// The format; by default the one that the file's extension implies. Without such an extension,
     /// input is CSV if an option for CSV is set, JSON if it starts like that, and otherwise TSV.
-    /// By default, an export of etcd is told from other JSON by its fields, and JSON that looks
-    /// like an export of Consul is refused.
+    /// By default, an export of etcd is recognised by its fields, and JSON that looks like
+    /// an export of Consul is refused.
     pub format: Option<Format>,
     /// The text encoding; detected by default.
     pub encoding: Encoding,

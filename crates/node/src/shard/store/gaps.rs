@@ -18,7 +18,7 @@ use crate::{LogSeq, Page, PlacementMutant, ScanSince};
 
 /// The most gaps of a shard. A keyspace with placement `key` can need one in each partition.
 const MAX_GAPS: usize = 1024;
-/// A full set keeps its longest gaps, even after their tombstones are purged. So it starts anew
+/// A full set keeps its longest gaps, even after their tombstones are purged. So it is cleared
 /// once it is this old, which is about the time for which a tombstone stays.
 const MAX_AGE_WHEN_FULL: Duration = Duration::from_mins(10);
 /// The most gaps that one page skips. Each costs a read of the engine.
