@@ -2,9 +2,10 @@
 //!
 //! A release that speaks this version's oldest peer protocol is upgraded node by node under a hold,
 //! rolled back, and upgraded again. The old and the new `kvbench verify` run throughout, and so do
-//! loads on strong keyspaces and the Redis port, which must be linearizable. Each node also misses
-//! writes and deletes while it is down, so that hints cross between the versions. `open` does that
-//! once more with addresses beyond loopback. `stopped` upgrades the older releases.
+//! loads on strong keyspaces and on three Redis databases, which must be linearizable: a plain one,
+//! a cache that evicts, and one with placement `range`. Each node also misses writes and deletes
+//! while it is down, so that hints cross between the versions. `open` does that once more with
+//! addresses beyond loopback. `stopped` upgrades the older releases.
 
 mod database;
 mod open;
@@ -33,6 +34,8 @@ const IMPORTED_KEYS: usize = 500;
 const OPERATIONS_PER_STAGE: usize = 500;
 /// The peer protocol of 0.3.0, which is the oldest that this version speaks.
 const OLDEST_PROTOCOL: u64 = 15;
+const RANGE_DATABASE: u8 = 5;
+const CACHE_DATABASE: u8 = 9;
 
 /// The expected contents of each keyspace.
 type Entries = BTreeMap<String, String>;
@@ -67,7 +70,17 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         cluster.kvctl(old, 0, &["keyspace", "create", name, "--mode", "strong"])?;
         loads.push(start(programs, name, &format!("-k {name} --mode {mode} --retry"))?);
     }
-    let increments = Increments::start(&cluster, directory.join("redis.jsonl"))?;
+    for create in [
+        format!("keyspace create db{RANGE_DATABASE} --mode strong --placement range --split-at c"),
+        // The counters have no TTL, so they stay.
+        format!("keyspace create db{CACHE_DATABASE} --max-size 1MB --eviction volatile-lru"),
+    ] {
+        cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
+    }
+    let mut increments = Vec::new();
+    for database in [0, RANGE_DATABASE, CACHE_DATABASE] {
+        increments.push(Increments::start(&cluster, database, directory)?);
+    }
     for (programs, name, placement) in [(old, "old-single", "single"), (new, "new-tag", "tag")] {
         let create = ["keyspace", "create", name, "--mode", "strong", "--placement", placement];
         cluster.kvctl(old, 0, &create)?;
@@ -76,7 +89,7 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     let create = "keyspace create old-range --mode strong --placement range --split-at m";
     cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
     loads.push(start(old, "old-range", "-k old-range --mode counter --retry")?);
-    wait_for_progress(&mut loads, Some(&increments))?;
+    wait_for_progress(&mut loads, &increments)?;
 
     cluster.kvctl(new, 0, &["cluster", "upgrade", "hold"])?;
     let rounds = [new, old, new];
@@ -94,11 +107,11 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         }
         expected.insert(added, "value".to_owned());
         expected.remove(&deleted);
-        wait_for_progress(&mut loads, Some(&increments))?;
+        wait_for_progress(&mut loads, &increments)?;
 
         cluster.start_node(node, programs)?;
         cluster.wait_until_settled(new)?;
-        wait_for_progress(&mut loads, Some(&increments))?;
+        wait_for_progress(&mut loads, &increments)?;
         check_data(&cluster, old, node, &expected)?;
         // Each version rewrites the cluster state and the tables, which the other must then read.
         cluster.kvctl(new, node, &["keyspace", "create", &format!("step{step}")])?;
@@ -110,8 +123,9 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
 
     let after = retry("the newest common peer protocol", || check_protocol(&cluster, new))?;
     println!("the peer protocol was {before}, and is {after}");
-    wait_for_progress(&mut loads, Some(&increments))?;
-    increments.finish(new)?;
+    wait_for_progress(&mut loads, &increments)?;
+    increments.into_iter().try_for_each(|increments| increments.finish(new))?;
+    redis::check_evicted(&cluster, CACHE_DATABASE)?;
     loads.into_iter().try_for_each(Load::finish)?;
     cluster.wait_until_settled(old)?;
     cluster.kvctl(new, 0, &["verify"])?;
@@ -182,13 +196,13 @@ fn check_protocol(cluster: &Cluster, programs: &Programs) -> Result<u64> {
 }
 
 /// Waits for successful operations: a load that only gets errors would verify nothing.
-fn wait_for_progress(loads: &mut [Load], increments: Option<&Increments>) -> Result<()> {
+fn wait_for_progress(loads: &mut [Load], increments: &[Increments]) -> Result<()> {
     let successes = |history: &PathBuf| {
         let history = fs::read(history).unwrap_or_default();
         String::from_utf8_lossy(&history).matches(r#""type":"ok""#).count()
     };
     let mut histories: Vec<PathBuf> = loads.iter().map(|load| load.history.clone()).collect();
-    histories.extend(increments.map(|increments| increments.history.clone()));
+    histories.extend(increments.iter().map(|increments| increments.history.clone()));
     let before: Vec<usize> = histories.iter().map(successes).collect();
     let mut ensure_running = || loads.iter_mut().try_for_each(|load| load.process.ensure_running());
     for (history, before) in histories.iter().zip(before) {

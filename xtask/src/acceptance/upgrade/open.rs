@@ -69,7 +69,7 @@ impl<'a> Upgrade<'a> {
             Load::start(&cluster, old, "--mode register", &directory.join("old-register"))?,
             Load::start(&cluster, new, counters, &directory.join("new-counter"))?,
         ];
-        let increments = Increments::start(&cluster, directory.join("redis.jsonl"))?;
+        let increments = Increments::start(&cluster, 0, directory)?;
         let mut upgrade = Self { cluster, old, new, expected, loads, increments };
         upgrade.wait_for_progress()?;
         Ok(upgrade)
@@ -124,7 +124,7 @@ impl<'a> Upgrade<'a> {
     }
 
     fn wait_for_progress(&mut self) -> Result<()> {
-        wait_for_progress(&mut self.loads, Some(&self.increments))
+        wait_for_progress(&mut self.loads, std::slice::from_ref(&self.increments))
     }
 }
 

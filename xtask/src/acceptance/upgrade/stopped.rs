@@ -27,16 +27,16 @@ pub(super) fn upgrade(
     protocol: u64,
 ) -> Result<()> {
     let mut loads = vec![Load::start(&cluster, old, "--mode register", &directory.join("old"))?];
-    let mut increments = None;
+    let mut increments = Vec::new();
     if protocol >= STRONG_RELEASE {
-        increments = Some(Increments::start(&cluster, directory.join("redis.jsonl"))?);
+        increments.push(Increments::start(&cluster, 0, directory)?);
     }
-    wait_for_progress(&mut loads, increments.as_ref())?;
+    wait_for_progress(&mut loads, &increments)?;
 
     println!("upgrading n1 alone");
     cluster.stop_node(0)?;
     cluster.start_node(0, new)?;
-    wait_for_progress(&mut loads, increments.as_ref())?;
+    wait_for_progress(&mut loads, &increments)?;
     let Err(unhealthy) = cluster.kvctl(new, 0, &["health"]) else {
         bail!("n1 is healthy among nodes of the old release");
     };
@@ -59,10 +59,8 @@ pub(super) fn upgrade(
     cluster.wait_until_settled(new)?;
 
     // The old clients have run throughout, so their histories cover the upgrade.
-    wait_for_progress(&mut loads, increments.as_ref())?;
-    if let Some(increments) = increments {
-        increments.finish(new)?;
-    }
+    wait_for_progress(&mut loads, &increments)?;
+    increments.into_iter().try_for_each(|increments| increments.finish(new))?;
     loads.into_iter().try_for_each(Load::finish)?;
     cluster.kvctl(new, 0, &["verify"])?;
     (0..NODES).try_for_each(|node| check_data(&cluster, new, node, &expected))?;
