@@ -85,6 +85,9 @@ pub(crate) struct Deletion {
     /// connection. These go too, even if they ran after the flush had arrived.
     #[prost(fixed64, repeated, tag = "2")]
     pub(crate) own_writes: Vec<u64>,
+    /// For a delayed flush: the rows stay, but expire by this Unix time.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) expiry_ms: Option<u64>,
 }
 
 /// The output of [`Action::Delete`].

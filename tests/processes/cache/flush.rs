@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::packet::{Binary, FLUSH, GET, Packet, QUIET_FLUSH};
 use super::{Text, start};
 use crate::harness::{Cluster, wait_for};
-use crate::redis::harness::words;
+use crate::redis::harness::{Raw, words};
 
 fn connect(cluster: &Cluster, name: &str) -> Text {
     Text::connect(cluster.node(name).memcached())
@@ -102,4 +102,29 @@ fn a_flush_empties_every_placement_at_once_or_after_its_delay() {
     wait_for("the delayed flush has run", || {
         Some(client.run("get next")).filter(|reply| reply == "END")
     });
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_delayed_flush_outlasts_its_node() {
+    let mut cluster = start(1, &["--memcached-keyspace", "db0"]);
+    let mut client = connect(&cluster, "n1");
+    store(&mut client, "item");
+    let mut redis = Raw::connect(&cluster.node("n1").redis);
+    let members = String::from_iter((0..3000).map(|number| format!(" member-{number}")));
+    redis.run(&format!("SADD set{members}"));
+    redis.run("SET brief x EX 500");
+
+    let before = client.run("gets item");
+    assert_eq!(client.run("flush_all 1000"), "OK");
+    assert_eq!(client.run("gets item"), before, "the item keeps its cas value until then");
+    assert_eq!(redis.run("SMEMBERS set").items().len(), 3000);
+    assert!((900..=1000).contains(&redis.run("TTL set").integer()));
+    assert!(redis.run("TTL brief").integer() <= 500);
+
+    assert_eq!(client.run("flush_all 3"), "OK");
+    cluster.node_mut("n1").kill();
+    cluster.node_mut("n1").restart();
+    let mut client = connect(&cluster, "n1");
+    wait_for("the item is gone", || Some(client.run("get item")).filter(|reply| reply == "END"));
 }

@@ -68,6 +68,8 @@ struct Flush<'a> {
     scope: &'a Scope,
     plan: &'a Plan,
     slowest_clock_ms: u64,
+    /// See [`Deletion::expiry_ms`].
+    expiry_ms: Option<u64>,
 }
 
 impl Client {
@@ -83,10 +85,17 @@ impl Client {
 
         let (scheduled, replaced) = oneshot::channel::<()>();
         *lock(&self.port.scheduled_flush) = Some(scheduled);
-        scope.arrived += self.delay_of(delay, scope.arrived);
-        if scope.arrived <= Instant::now() {
-            return run(&self.port, &*self.principal, &scope).await;
+        let due = scope.arrived + self.delay_of(delay, scope.arrived);
+        let remaining = due.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
+            scope.arrived = due;
+            return run(&self.port, &*self.principal, &scope, None).await;
         }
+        // The timer ends with this process, so the items that exist now get an expiry. Only those
+        // that are written during the delay then depend on it.
+        let expiry_ms = self.host().now().unix_ms + remaining.as_millis() as u64;
+        run(&self.port, &*self.principal, &scope, Some(expiry_ms)).await?;
+        scope.arrived = due;
         let port = Arc::clone(&self.port);
         let principal = Arc::clone(&self.principal);
         tokio::spawn(async move {
@@ -113,7 +122,7 @@ impl Client {
 async fn run_delayed(port: &Port, principal: &dyn Principal, scope: &Scope) {
     // The client may have lost its right meanwhile, or the keyspace may be protected by now.
     let result = match principal.admit_flush(port.target).await {
-        Ok(()) => run(port, principal, scope).await,
+        Ok(()) => run(port, principal, scope, None).await,
         refused => refused,
     };
     if let Err(failure) = result {
@@ -121,14 +130,19 @@ async fn run_delayed(port: &Port, principal: &dyn Principal, scope: &Scope) {
     }
 }
 
-async fn run(port: &Port, principal: &dyn Principal, scope: &Scope) -> Result<(), Failure> {
+async fn run(
+    port: &Port,
+    principal: &dyn Principal,
+    scope: &Scope,
+    expiry_ms: Option<u64>,
+) -> Result<(), Failure> {
     let slowest_clock_ms = slowest_clock_ms(port, scope.arrived);
     let mut replanning = None;
     loop {
         let Some(plan) = port.host.with_view(|view| Plan::of(view, port.target.keyspace)) else {
-            return truncate(port, principal).await;
+            return if expiry_ms.is_some() { Ok(()) } else { truncate(port, principal).await };
         };
-        let flush = Flush { port, scope, plan: &plan, slowest_clock_ms };
+        let flush = Flush { port, scope, plan: &plan, slowest_clock_ms, expiry_ms };
         let why = match flush.flush_journals().await {
             Ok(0) => return Ok(()),
             Ok(doubtful_rows) => format!(
@@ -281,7 +295,8 @@ impl Flush<'_> {
         let mut start = Bytes::new();
         for cutoff in cutoffs {
             let end = cutoff.end.clone();
-            let deletion = Deletion { cutoff, own_writes: self.scope.own_writes.clone() };
+            let own_writes = self.scope.own_writes.clone();
+            let deletion = Deletion { cutoff, own_writes, expiry_ms: self.expiry_ms };
             loop {
                 let report = self.send(address, &start, Action::Delete(deletion.clone())).await?;
                 let Report::Deleted(progress) = report else { return Err(Stop::Outdated) };

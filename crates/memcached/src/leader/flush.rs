@@ -8,7 +8,8 @@ use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_vclock::Timestamp;
 use prost::Message;
 
-use super::item::Item;
+use super::evaluate::Stop;
+use super::item::{Item, Items};
 use crate::flush::{
     Action, Arrival, Cutoff, Deletion, Finding, Progress, Report, Step, StepOutput, fingerprint,
 };
@@ -53,7 +54,7 @@ impl Procedure for FlushProcedure {
                     Some(listing) => listing,
                     empty => empty.insert(list(start, deletion, rows)?),
                 };
-                Report::Deleted(delete(listing, deletion, rows)?)
+                Report::Deleted(delete(listing, deletion, &mut Items { rows, input })?)
             }
             Some(Action::FindCutoff(_)) | None => Report::Outdated(()),
         };
@@ -107,22 +108,41 @@ fn list(start: &Bytes, deletion: &Deletion, rows: &Transaction<'_>) -> Result<Li
 fn delete(
     listing: &Listing,
     deletion: &Deletion,
-    rows: &mut Transaction<'_>,
+    items: &mut Items<'_, '_>,
 ) -> Result<Progress, Miss> {
     // Load all rows together. They are judged as they are now, not as they were listed.
-    let misses = listing.keys.iter().filter_map(|key| rows.get(key).err());
+    let misses = listing.keys.iter().filter_map(|key| items.rows.get(key).err());
     if let Some(miss) = misses.reduce(Miss::and) {
         return Err(miss);
     }
     let mut progress = Progress { resume_after: listing.resume_after.clone(), doubtful_rows: 0 };
     for key in &listing.keys {
-        match rows.get(key)?.map(|row| age_of(key, row, deletion)) {
-            Some(Age::Earlier) => rows.delete(key),
+        match items.rows.get(key)?.map(|row| age_of(key, row, deletion)) {
+            Some(Age::Earlier) => match deletion.expiry_ms {
+                Some(expiry_ms) => expire_by(key, expiry_ms, items)?,
+                None => items.rows.delete(key),
+            },
             Some(Age::Unknown) => progress.doubtful_rows += 1,
             Some(Age::Later) | None => {}
         }
     }
     Ok(progress)
+}
+
+/// Moves a row's expiry forward. An item keeps its cas value, as with `touch`.
+fn expire_by(key: &[u8], expiry_ms: u64, items: &mut Items<'_, '_>) -> Result<(), Miss> {
+    let outlasts = |row: &&Row| row.expires_at_ms.is_none_or(|at_ms| at_ms > expiry_ms);
+    let Some(mut row) = items.rows.get(key)?.filter(outlasts).cloned() else { return Ok(()) };
+    row.expires_at_ms = Some(expiry_ms);
+    let Some(mut item) = Item::of(&row) else {
+        items.rows.put(key, row);
+        return Ok(());
+    };
+    item.root.metadata.cas = Some(item.cas());
+    items.put(key, &mut item).map_err(|stop| match stop {
+        Stop::Miss(miss) => miss,
+        _ => unreachable!("only an item with staged pages can be refused"),
+    })
 }
 
 /// Whether a row's value was written before the flush.
@@ -160,7 +180,7 @@ mod tests {
         row.version = version;
         let cutoff = Cutoff { end: None, version: CUTOFF, doubtful_version: CUTOFF + 10 };
         let own_writes = vec![fingerprint(b"own", CUTOFF + 20)];
-        age_of(key, &row, &Deletion { cutoff, own_writes })
+        age_of(key, &row, &Deletion { cutoff, own_writes, expiry_ms: None })
     }
 
     #[test]
