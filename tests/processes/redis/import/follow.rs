@@ -87,6 +87,38 @@ fn following_resumes_after_failures_and_applies_no_command_twice() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn an_import_that_is_still_copying_is_not_taken_over() {
+    let real = RedisServer::start_with(&SOURCE_FLAGS);
+    let cluster = start(1, &[]);
+    Raw::connect(&real.address).run("SET key 1");
+    let mut first = Follower::start(&cluster, &real.address);
+    first.expect("to cut over");
+    first.process.kill();
+
+    // A load lasts only a moment here, so the test renews the state as a loading import does.
+    let mut copy = Raw::connect(&cluster.node("n1").redis);
+    let keys = copy.run("KEYS *");
+    let state = keys.items().iter().map(Value::text).find(|key| key != "key").unwrap();
+    let mut calls = 0;
+    let mut renew = || {
+        calls += 1;
+        copy.call(&["SET", &state, &format!("other {calls} ")]);
+    };
+    renew();
+    let second = Follower::start(&cluster, &real.address);
+    second.wait_until("it refuses", || {
+        renew();
+        second.log().contains("another import is copying keys into it")
+    });
+
+    let mut third = Follower::start(&cluster, &real.address);
+    third.expect("to cut over");
+    third.finish();
+    assert_copied(&cluster, &real.address, &[0], 0);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn commands_that_cannot_be_forwarded_have_their_keys_read_again() {
     let real = RedisServer::start_with(&["--repl-diskless-sync", "no"]);
     let cluster = start(1, &[]);

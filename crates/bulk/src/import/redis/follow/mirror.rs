@@ -13,6 +13,7 @@ use kvorum_client::{Bytes, Client, Expected, Keyspace, ScanOptions};
 
 use super::plan::Call;
 use super::port::Port;
+use super::replica::LOAD_INTERVAL;
 use super::{FollowError, FollowEvent, Run};
 use crate::export::roots::next_page;
 use crate::import::redis::nested::{Malformed, Nested};
@@ -97,6 +98,10 @@ impl Mirror {
         keys: StateKeys,
         start: Option<&Position>,
     ) -> Result<Mirror, FollowError> {
+        if is_being_loaded(&client, &keys.state).await? {
+            let why = "another import is copying keys into it; stop that one first";
+            return Err(FollowError::Unfit { keyspace: keyspace.name, why: why.to_owned() });
+        }
         let owner = format!("{:016x}", RandomState::new().hash_one(database));
         let saved = loop {
             let old = client.get(keys.state.clone()).await?;
@@ -300,6 +305,27 @@ impl Mirror {
         (run.on_event)(FollowEvent::Retrying(&failure));
         tokio::time::sleep(super::RETRY_PAUSE).await;
     }
+}
+
+/// Whether a running import has no position yet. Its writes are not conditional on the owner then,
+/// so they would go on after a takeover, and could replace newer values.
+async fn is_being_loaded(client: &Client, state: &Bytes) -> Result<bool, FollowError> {
+    // A single change can be the late request of an import that was killed.
+    const CHANGES: usize = 2;
+
+    let mut last = client.get(state.clone()).await?;
+    for _ in 0..CHANGES {
+        if last.newest().is_none_or(|state| Position::in_state(state).is_some()) {
+            return Ok(false);
+        }
+        tokio::time::sleep(3 * LOAD_INTERVAL).await;
+        let next = client.get(state.clone()).await?;
+        if next.version() == last.version() {
+            return Ok(false);
+        }
+        last = next;
+    }
+    Ok(true)
 }
 
 impl Position {

@@ -21,7 +21,7 @@ use crate::{RdbChoice, RdbDatabases, RdbEvent, RdbKey, RdbOptions, import_rdb};
 use crate::{RedisDatabases, RedisError, SkipReason, StopSignal};
 
 /// How often a loading session reports, and checks that it still owns its mirrors.
-const LOAD_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const LOAD_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) enum Outcome {
     /// The copy has caught up after a stop request.
