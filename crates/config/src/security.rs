@@ -18,6 +18,8 @@ pub struct SecuritySettings {
     pub tls_client_ca: Option<PathBuf>,
     /// The operator's own certificate for traffic between nodes.
     pub peer_tls: Option<PeerTlsFiles>,
+    /// Whether messages to other data centres are compressed even if they are encrypted.
+    pub compresses_over_tls: bool,
     /// The file to which audit records are appended.
     pub audit_log: Option<PathBuf>,
 }
@@ -72,7 +74,15 @@ pub(super) fn parse(settings: &Settings) -> Result<SecuritySettings> {
     let audit_log = path(settings, "audit-log")?;
     let protection =
         if switch(settings, "open")? { Protection::Open } else { Protection::Protected };
-    Ok(SecuritySettings { protection, tls, tls_client_ca, peer_tls, audit_log })
+    let compresses_over_tls = switch(settings, "compress-over-tls")?;
+    Ok(SecuritySettings {
+        protection,
+        tls,
+        tls_client_ca,
+        peer_tls,
+        compresses_over_tls,
+        audit_log,
+    })
 }
 
 fn certificate(settings: &Settings) -> Result<Option<CertificateSource>> {
@@ -127,6 +137,7 @@ mod tests {
             tls: Some(CertificateSource::Files { cert: "tls-cert".into(), key: "tls-key".into() }),
             tls_client_ca: Some("tls-client-ca".into()),
             peer_tls: Some(PeerTlsFiles { cert, key, ca }),
+            compresses_over_tls: false,
             audit_log: Some("audit-log".into()),
         };
         assert_eq!(with(&[&clients[..], &peers, &["audit-log"]].concat()).unwrap(), expected);

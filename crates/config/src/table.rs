@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 55] = [
+pub(super) static SETTINGS: [Setting; 56] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -320,6 +320,15 @@ pub(super) static SETTINGS: [Setting; 55] = [
         meaning: "CA that issues the certificates of nodes",
         allowed: PEM_FILE,
         fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "compress-over-tls",
+        kind: Kind::Switch,
+        placeholder: "BOOL",
+        meaning: "Compress the data for other data centres even if it is encrypted; someone who can \
+                  write values and watch the link can then test guesses about other values",
+        allowed: BOOLEAN,
+        fallback: Fallback::Value("false"),
     },
     Setting {
         key: "audit-log",

@@ -1,6 +1,7 @@
 //! Two data centres of three nodes each. One keeps serving while the other is down, which later
 //! fetches all missed writes.
 
+use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -84,6 +85,26 @@ fn clients_stay_in_their_data_centre_and_writes_leave_it_compressed() {
         let got = client.get_with("0", &GetOptions::new().level(Level::One)).await.unwrap();
         assert_eq!(got.value().map(|value| &value[..]), Some(value.as_bytes()));
     });
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn only_a_node_that_is_told_to_compresses_over_tls() {
+    let mut key = tempfile::NamedTempFile::new().unwrap();
+    writeln!(key, "{}", "5a".repeat(32)).unwrap();
+    let keyed = ["--cluster-key-file", key.path().to_str().unwrap()];
+    let paris = [&keyed[..], &["--dc", "paris"]].concat();
+    let rome = [&keyed[..], &["--dc", "rome", "--compress-over-tls"]].concat();
+    let cluster = Cluster::of(&[&paris, &rome], &["--replication", "paris=1,rome=1"], None);
+    cluster.wait_until_healthy();
+    let value = "the same words again ".repeat(400);
+    for (node, other, is_compressed) in [("n1", "rome", false), ("n2", "paris", true)] {
+        cluster.run(node, &["put", node, &value, "-w", "all"]);
+        let (before, after) = wait_for("the value is counted", || {
+            sent_bytes(&cluster, node, other).filter(|(before, _)| *before > value.len() as f64)
+        });
+        assert_eq!(after < before - value.len() as f64 / 2.0, is_compressed, "{after} of {before}");
+    }
 }
 
 mod acceptance {

@@ -43,17 +43,17 @@ pub(super) fn is_offered(response: &MetadataMap) -> bool {
 }
 
 /// The messages of one connection. While its peer is in another data centre, they are counted and,
-/// if the peer accepts that, compressed.
+/// if that is allowed, compressed.
 pub(super) struct Compressing<S> {
     messages: S,
     centre: RemoteCentre,
-    is_offered: bool,
+    is_allowed: bool,
     turn: Turn,
 }
 
 impl<S> Compressing<S> {
-    pub(super) fn new(messages: S, centre: RemoteCentre, is_offered: bool) -> Self {
-        Self { messages, centre, is_offered, turn: Turn::default() }
+    pub(super) fn new(messages: S, centre: RemoteCentre, is_allowed: bool) -> Self {
+        Self { messages, centre, is_allowed, turn: Turn::default() }
     }
 }
 
@@ -70,7 +70,7 @@ impl<S: Stream<Item = v1::Frames> + Unpin> Stream for Compressing<S> {
             let uncompressed_bytes = message.encoded_len();
             // Only a huge Redis transaction exceeds the limit. Compressing it would stall the
             // shard, and the receiver would refuse to expand it.
-            if this.is_offered && (MIN_BYTES..=MAX_MESSAGE).contains(&uncompressed_bytes) {
+            if this.is_allowed && (MIN_BYTES..=MAX_MESSAGE).contains(&uncompressed_bytes) {
                 this.turn.bytes += uncompressed_bytes;
                 message = compress(message);
             }

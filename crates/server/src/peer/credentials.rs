@@ -95,6 +95,11 @@ impl PeerCredentials {
         self.trust.send_modify(|trust| trust.is_protected = true);
     }
 
+    /// Lets encrypted connections compress their messages from now on.
+    pub(crate) fn allow_compression(&self) {
+        self.trust.send_modify(|trust| trust.compresses_over_tls = true);
+    }
+
     /// Whether this node has a cluster key or a certificate for its peers.
     pub(crate) fn is_configured(&self) -> bool {
         self.trust.borrow().own.is_configured()

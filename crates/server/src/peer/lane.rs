@@ -295,10 +295,10 @@ impl Dialer {
             return Ok(None);
         };
         let centre = self.centre.clone();
-        let is_offered = compression::is_offered(call.metadata());
+        let is_allowed = link.may_compress() && compression::is_offered(call.metadata());
         let mut call = call.into_inner();
         Ok(Some(Opened::new(link, async move {
-            let mut frames = Compressing::new(messages(&outbox, clock, asked), centre, is_offered);
+            let mut frames = Compressing::new(messages(&outbox, clock, asked), centre, is_allowed);
             outbox.accept();
             while call.answer(&mut frames).await?.is_some() {}
             Ok(())
@@ -315,10 +315,10 @@ impl Dialer {
         tracing::info!(peer = %self.address,
             "the peer does not support raw TCP streams; falling back to gRPC");
         let centre = self.centre.clone();
-        let is_offered = compression::is_offered(response.metadata());
+        let is_allowed = link.may_compress() && compression::is_offered(response.metadata());
         Ok(Opened::new(link, async move {
             let _client = client;
-            let frames = Compressing::new(messages(&outbox, clock, asked), centre, is_offered);
+            let frames = Compressing::new(messages(&outbox, clock, asked), centre, is_allowed);
             // Sending fails only if the call has ended, and then the response says why.
             let _ = supply.send(frames);
             outbox.accept();

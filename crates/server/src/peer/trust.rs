@@ -49,6 +49,8 @@ pub(crate) struct Trust {
     pub(super) stage: Stage,
     /// Protected mode guards the peer port, so even an open cluster does not open it.
     pub(super) is_protected: bool,
+    /// `--compress-over-tls`.
+    pub(super) compresses_over_tls: bool,
 }
 
 impl Trust {

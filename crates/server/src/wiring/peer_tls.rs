@@ -43,6 +43,9 @@ impl PeerSecurity {
             }
             credentials.protect();
         }
+        if security.compresses_over_tls {
+            credentials.allow_compression();
+        }
         if credentials.is_configured() {
             let key_file = config.cluster_key_file.clone();
             tokio::spawn(credentials.clone().watch(key_file, Reloads::subscribe()));

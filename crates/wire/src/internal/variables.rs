@@ -39,6 +39,7 @@ pub const NODE_SETTINGS: &[&str] = &[
     "PEER_TLS_CERT",
     "PEER_TLS_KEY",
     "PEER_TLS_CA",
+    "COMPRESS_OVER_TLS",
     "AUDIT_LOG",
     "DC",
     "RACK",
