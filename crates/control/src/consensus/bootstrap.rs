@@ -6,7 +6,8 @@
 //!
 //! A seed that is not a node's advertised address is *indirect*: a name shared by many nodes, or a
 //! load balancer. It may show each node a different part of the cluster, so such a bootstrap also
-//! waits until `--initial-nodes` nodes are in contact.
+//! waits until `--initial-nodes` nodes are in contact. Without that setting, a name that stands for
+//! several nodes bootstraps no cluster.
 //!
 //! A node that is the only initial member has nobody who could remember a cluster for it. If it has
 //! lost its directory while its peers are down, it would start a second cluster at the old address.
@@ -211,6 +212,18 @@ impl Bootstrap {
         Some(replicas.max(plan.nodes))
     }
 
+    /// A seed name that stands for several nodes, if nothing says how many there are. Its name
+    /// server may show other nodes another part of the cluster, and each part would bootstrap.
+    fn uncounted_name(&self) -> Option<&Address> {
+        if self.allows_lone {
+            return None;
+        }
+        self.indirect().find(|name| {
+            let responses = self.names.addresses_of(name).filter_map(|at| self.responses.get(at));
+            BTreeSet::from_iter(responses.map(|response| response.founder.member.id)).len() > 1
+        })
+    }
+
     fn shortfall(&self, me: NodeId, now: Duration) -> Option<Shortfall<'_>> {
         let plan = &self.founding.as_ref()?.plan;
         let (seed, required) = match self.nodes_for_lone_member(me, plan) {
@@ -307,7 +320,7 @@ impl Bootstrap {
         if cx.cluster().is_some() || !self.is_seed || self.missing().next().is_some() {
             return None;
         }
-        if self.shortfall(topo.me, now).is_some() {
+        if self.shortfall(topo.me, now).is_some() || self.uncounted_name().is_some() {
             self.complete = None;
             return None;
         }
@@ -338,7 +351,8 @@ impl Bootstrap {
             return false;
         }
         if self.is_seed {
-            now >= topo.members.started() + LISTEN_PERIOD && self.shortfall(topo.me, now).is_some()
+            now >= topo.members.started() + LISTEN_PERIOD
+                && (self.shortfall(topo.me, now).is_some() || self.uncounted_name().is_some())
         } else {
             now >= topo.members.started() + EXPECTED_BOOTSTRAP_TIME
                 && self.indirect().next().is_some()
@@ -358,6 +372,13 @@ impl Bootstrap {
             let missing = Vec::from_iter(missing).join(", ");
             return format!(
                 "{NO_CLUSTER}; to bootstrap one, all seeds must respond, and {missing} did not"
+            );
+        }
+        if let Some(name) = self.uncounted_name() {
+            return format!(
+                "{NO_CLUSTER}, and does not bootstrap one: {name} stands for several nodes, and a \
+                 name server may list only some of them; for a new cluster, set --initial-nodes to \
+                 their number"
             );
         }
         match self.shortfall(topo.me, topo.now) {

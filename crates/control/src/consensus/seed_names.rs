@@ -19,6 +19,10 @@ impl SeedNames {
         self.0.values().flatten()
     }
 
+    pub(super) fn addresses_of(&self, name: &Address) -> impl Iterator<Item = &Address> {
+        self.0.get(name).into_iter().flatten()
+    }
+
     /// The addresses of `name` that have yet to respond, or the name itself if it is unresolved. A
     /// node listens on IPv4 or on IPv6, so a family in which no address responds is ignored.
     pub(crate) fn missing<'a>(

@@ -271,6 +271,35 @@ fn a_node_that_may_not_bootstrap_alone_waits_for_a_node_for_each_replica() {
 }
 
 #[test]
+fn a_name_for_several_nodes_bootstraps_a_cluster_only_with_their_number() {
+    let name = Address::from("all:1");
+    // The name server shows each half only itself.
+    let start = |may_bootstrap_alone, nodes| {
+        let mut bench = Bench::default();
+        for (n, listed) in [(1, [1, 2]), (2, [1, 2]), (3, [3, 4]), (4, [3, 4])] {
+            let (seeds, seed_names) = (vec![name.clone()], vec![name.clone()]);
+            let node = one_of(n, &[], nodes);
+            bench.start(ControlConfig { seeds, seed_names, may_bootstrap_alone, ..node });
+            let addresses = listed.map(address).to_vec();
+            bench.input(n, ControlInput::SeedResolved { seed: name.clone(), addresses });
+        }
+        // A connection to the name itself reaches the first of its addresses.
+        for (n, first) in [(1, 1), (2, 1), (3, 3), (4, 3)] {
+            bench.deliver(first, n, None, ControlBody::Greet { at: name.clone() });
+        }
+        bench.run(seconds(10));
+        bench
+    };
+    let mut bench = start(false, 1);
+    assert_eq!(clusters(&mut bench, &[1, 2, 3, 4]), [None]);
+    let problem = &bench.at(1).control.health().problems[0].message;
+    assert!(problem.contains("set --initial-nodes to their number"), "{problem}");
+
+    assert_eq!(clusters(&mut start(true, 4), &[1, 2, 3, 4]), [None]);
+    assert!(matches!(clusters(&mut start(true, 2), &[1, 2])[..], [Some(_)]));
+}
+
+#[test]
 fn a_member_without_seeds_or_data_that_may_not_bootstrap_alone_returns_to_its_cluster() {
     let mut bench = bootstrapped();
     bench.kill(1);
