@@ -122,11 +122,10 @@ fn a_fast_clock_that_no_third_node_can_judge_is_reported_and_expires_nothing() {
     fast.restart();
     let message = problem(&cluster, "clocks_disagree");
     assert!(message.starts_with("n3's clock is") && message.contains("ahead of n1's"), "{message}");
-    for number in 0..12 {
-        // These reads may fail, but must delete nothing.
-        let key = format!("key-{number}");
-        cluster.kvctl("n3", &["-k", "sessions", "--timeout", "500ms", "get", &key]);
-    }
+    wait_for("n3 has yielded to the clock of n1", || {
+        cluster.node("n3").log().contains("coordinates no writes").then_some(())
+    });
+    assert_eq!(on_keys(&cluster, "n3", "sessions", &["get"]), ["first\n"; 12]);
     let node = cluster.node_mut("n3");
     node.kill();
     node.variables.clear();

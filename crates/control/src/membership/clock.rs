@@ -7,11 +7,12 @@
 //! `MAX_DRIFT` apart. Proof: suppose `b` is more than 30 s ahead of `a`, and let `p` be the rank of
 //! the median among a node's peers (of two middle values, the nearer one counts). `a` coordinates
 //! only if at least `p` of the other nodes, excluding both, are at most 15 s ahead of `a`; `b`
-//! coordinates only if fewer than `p` are. A node that has heard from only some peers, or from
-//! fewer than two, may misjudge its clock, but the replicas still enforce their limit.
+//! coordinates only if fewer than `p` are. A node that has heard from only some peers may
+//! misjudge its clock, but the replicas still enforce their limit.
 //!
 //! If two halves of the nodes disagree, that rule would stop both. `tie` lets one half go on. Its
-//! nodes are within 15 s of one of the two middle clocks, and so are all that the rule admits.
+//! nodes are within 15 s of one of the two middle clocks, and so are all that the rule admits. Two
+//! nodes that are in contact only with each other are such halves too.
 //!
 //! Peer clocks are stored relative to this node's *monotonic* time. If the local wall clock jumps,
 //! all offsets therefore change immediately, without a new message. `shard/context/clock.rs` bounds
@@ -40,7 +41,7 @@ const RESUME_AFTER: Duration = Duration::from_secs(30);
 const SAMPLE_TTL: Duration = Duration::from_secs(10);
 /// Within this window, a sample that makes a peer look further behind is attributed to delay.
 const MAX_MESSAGE_DELAY: Duration = Duration::from_secs(2);
-/// With a single peer, it is impossible to tell which of the two clocks is wrong.
+/// A single peer that disagrees does not show which of the two clocks is wrong.
 const MIN_PEERS: usize = 2;
 /// The change in offset that is worth republishing, since each update costs a new view.
 const REPUBLISH_DELTA_MS: i64 = 1000;
@@ -70,6 +71,13 @@ struct Sample {
     at: Duration,
 }
 
+/// The median of ascending offsets. Of two middle values, it is the one nearer to zero.
+fn nearer_median(offsets: &[(i64, NodeId)]) -> Option<i64> {
+    let upper = offsets.get(offsets.len() / 2)?.0;
+    let lower = offsets[(offsets.len() - 1) / 2].0;
+    Some(if lower.unsigned_abs() <= upper.unsigned_abs() { lower } else { upper })
+}
+
 impl PeerClocks {
     /// Records the wall clock in a message that has just arrived from a peer.
     pub(crate) fn record(&mut self, from: NodeId, unix_ms: u64, now: Now) {
@@ -77,8 +85,13 @@ impl PeerClocks {
         let sample =
             self.samples.entry(from).or_insert(Sample { at_zero_ms, least_delayed: at, at });
         sample.at = at;
+        // A fast peer that has been corrected counts as steady at once, so this node must not yield
+        // to its former time.
+        let agrees = |ms: i64| ms.abs_diff(now.wall_at_zero_ms()) <= MAX_OFFSET_MS.unsigned_abs();
+        let is_corrected = agrees(at_zero_ms) && !agrees(sample.at_zero_ms);
         // Network delay can only make a peer look behind, never ahead.
         if at_zero_ms >= sample.at_zero_ms
+            || is_corrected
             || at.saturating_sub(sample.least_delayed) > MAX_MESSAGE_DELAY
         {
             (sample.at_zero_ms, sample.least_delayed) = (at_zero_ms, at);
@@ -102,16 +115,16 @@ impl PeerClocks {
     /// too few samples.
     pub(crate) fn offset_ms(&self, now: Now) -> Option<i64> {
         let ahead = self.offsets_ms(now);
-        if ahead.len() < MIN_PEERS {
-            return None;
-        }
-        let (lower, upper) = (ahead[(ahead.len() - 1) / 2].0, ahead[ahead.len() / 2].0);
-        Some(if lower.unsigned_abs() <= upper.unsigned_abs() { lower } else { upper })
+        if ahead.len() < MIN_PEERS { None } else { nearer_median(&ahead) }
     }
 
     /// Whether this node coordinates writes although its peers' median is over `bound_ms` away.
     fn wins_tie(&mut self, bound_ms: i64, now: Now) -> bool {
-        let Some(tie) = Tie::find(&self.offsets_ms(now), bound_ms) else { return false };
+        let Some(tie) = Tie::find(&self.offsets_ms(now), bound_ms) else {
+            // A clock that has drifted away must not win a tie once some of its peers are down.
+            self.steadiness.discredit();
+            return false;
+        };
         tie.is_won(&mut self.steadiness, &self.unsteady, now.elapsed)
     }
 
@@ -141,27 +154,25 @@ impl PeerClocks {
     }
 
     /// The only peer in contact and how far its clock is ahead, in milliseconds, if one of the two
-    /// clocks must be wrong and neither is known to be.
+    /// clocks must be wrong.
     pub(crate) fn disagreement(&self, members: &Membership, now: Now) -> Option<(NodeId, i64)> {
         let peer = *self.samples.keys().next().filter(|_| self.samples.len() < MIN_PEERS)?;
         let ahead_ms = members.clock_at_zero_ms(peer)?.saturating_sub(now.wall_at_zero_ms());
-        let is_explained = self.fault.is_some() || members.meta_of(&peer)?.clock_wrong;
-        (ahead_ms.saturating_abs() > MAX_OFFSET_MS && !is_explained).then_some((peer, ahead_ms))
+        (ahead_ms.saturating_abs() > MAX_OFFSET_MS).then_some((peer, ahead_ms))
     }
 
     /// Re-evaluates the clock, and returns the current fault.
     pub(crate) fn evaluate(&mut self, now: Now) -> Option<ClockFault> {
         self.samples.retain(|_, sample| now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL);
         let was_off = self.fault.is_some();
-        let offset_ms = self.offset_ms(now);
+        let offset_ms = nearer_median(&self.offsets_ms(now));
         if offset_ms.is_none_or(|by_ms| by_ms.saturating_abs() > MAX_OFFSET_MS) {
             self.off_at = now.elapsed;
         }
         let is_recent = was_off && now.elapsed.saturating_sub(self.off_at) < RESUME_AFTER;
         let bound = if is_recent { RESUME_OFFSET_MS } else { MAX_OFFSET_MS };
         let fault = match offset_ms {
-            // With too few peers, a fault persists unless a remaining peer agrees with this clock.
-            None if was_off && self.agrees_with_one(bound, now) => None,
+            // Without any peer, nothing shows that the clock has been corrected.
             None => self.fault,
             Some(by_ms) if by_ms.saturating_abs() <= bound || self.wins_tie(bound, now) => None,
             Some(by_ms) => Some(ClockFault::Off { by_ms }),

@@ -66,14 +66,34 @@ fn a_clock_jump_is_rechecked_and_published() {
 }
 
 #[test]
-fn two_nodes_cannot_detect_a_wrong_clock() {
-    let mut bench = Bench::default();
-    bench.start(founder(1, 2));
-    bench.start(new_node(2));
-    bench.run(seconds(5));
-    bench.skews.insert(address(2), 60_000);
+fn of_two_nodes_the_one_whose_clock_has_jumped_yields() {
+    for by_ms in [60_000, -60_000] {
+        let mut bench = bootstrapped();
+        bench.kill(3);
+        bench.run(seconds(12));
+        bench.skews.insert(address(2), by_ms);
+        bench.run(seconds(5));
+        assert_eq!(fault(&mut bench, 1), None);
+        let Some(ClockFault::Off { by_ms: off_ms }) = fault(&mut bench, 2) else { panic!() };
+        assert!(off_ms.abs_diff(by_ms) < 1000, "{off_ms}");
+        assert!(!bench.at(1).view().fitness().is_clock_judged, "no value is dropped by it");
+
+        bench.skews.clear();
+        bench.run(seconds(5));
+        assert_eq!((fault(&mut bench, 1), fault(&mut bench, 2)), (None, None));
+    }
+}
+
+#[test]
+fn a_clock_that_has_drifted_away_stays_wrong_when_the_third_node_fails() {
+    let mut bench = bootstrapped();
+    for step in 1..=20 {
+        bench.skews.insert(address(2), step * -1000);
+        bench.run(seconds(1));
+    }
+    bench.kill(3);
     bench.run(seconds(20));
-    assert_eq!((fault(&mut bench, 1), fault(&mut bench, 2)), (None, None));
+    assert_eq!([1, 2].map(|n| fault(&mut bench, n).is_some()), [false, true]);
 }
 
 fn four_nodes() -> Bench {

@@ -141,9 +141,9 @@ fn two_clocks_that_disagree_are_reported_and_never_trusted() {
     for n in 1..=2 {
         assert_eq!(
             problems(&mut bench, n),
-            [ProblemKind::ClocksDisagree, ProblemKind::UnderReplicated]
+            [ProblemKind::ClockWrong, ProblemKind::ClocksDisagree, ProblemKind::UnderReplicated]
         );
-        let message = &bench.at(n).control.health().problems[0].message;
+        let message = &bench.at(n).control.health().problems[1].message;
         assert!(message.starts_with("n2's clock is 7200 s ahead of n1's"), "{message}");
     }
     bench.skews.clear();

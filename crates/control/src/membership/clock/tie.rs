@@ -1,5 +1,5 @@
 //! Decides which half of the nodes coordinates writes when the two halves disagree about the time,
-//! as two data centres do if one has a wrong time server.
+//! as two data centres do if one has a wrong time server. A half can be a single node.
 //!
 //! No rule can tell which half is right. A half whose clocks are *steady* goes on if the other's
 //! are not, because it keeps the time that all had agreed on. Otherwise the half with the earlier
@@ -37,7 +37,8 @@ enum State {
     #[default]
     Unconfirmed,
     Steady,
-    Jumped,
+    /// It has jumped, or a majority has disagreed with it.
+    Discredited,
 }
 
 impl Steadiness {
@@ -46,8 +47,12 @@ impl Steadiness {
         if has_majority {
             self.state = State::Steady;
         } else if before.is_some_and(|before| before.abs_diff(at_zero_ms) > JUMP_MS) {
-            self.state = State::Jumped;
+            self.discredit();
         }
+    }
+
+    pub(super) fn discredit(&mut self) {
+        self.state = State::Discredited;
     }
 }
 
@@ -64,7 +69,7 @@ impl Tie {
     /// `offsets` has how far this node's clock is ahead of each peer's, in ascending order. There
     /// is a tie if the median is beyond the bound, but would not be with this node's own clock.
     pub(super) fn find(offsets: &[(i64, NodeId)], bound_ms: i64) -> Option<Self> {
-        if offsets.len() < 3 || offsets.len().is_multiple_of(2) {
+        if offsets.len().is_multiple_of(2) {
             return None;
         }
         let middle = offsets.len() / 2;
