@@ -5,6 +5,7 @@ pub(super) mod corruption;
 pub(super) mod data_loss;
 pub(super) mod duplicate_name;
 pub(super) mod incarnation;
+pub(super) mod peer_ceilings;
 pub(super) mod split_brain;
 
 use core::time::Duration;
@@ -47,12 +48,7 @@ pub(super) struct Identity {
 impl Identity {
     pub(super) fn new(config: &ControlConfig, corruption: Corruption, now: Duration) -> Self {
         Self {
-            incarnation: IncarnationGuard::new(
-                config.boot,
-                config.meta.actor,
-                config.clock_floor,
-                now,
-            ),
+            incarnation: IncarnationGuard::new(config, now),
             ceiling: Ceiling::new(config.clock_floor),
             data_loss: DataLoss::new(config, corruption),
             duplicate_name: DuplicateName::default(),
@@ -137,7 +133,9 @@ impl Identity {
         state: &AgreedState,
         cx: &mut Context,
     ) {
-        if self.incarnation.recalled(from, remembered, members, cx.elapsed()) {
+        let topo = Topology::new(members, state, cx);
+        if let Some(known) = self.incarnation.recalled(from, remembered, topo) {
+            self.ceiling.exceed(known);
             self.distrust_directory(PEERS_KNOW_LATER_MARK, members, state, cx);
         }
     }
@@ -217,11 +215,12 @@ impl Identity {
     }
 
     /// Raises the clock high-water mark when due, but only after peers have checked the old one.
-    pub(super) fn raise_ceiling(&mut self, cx: &mut Context) {
+    pub(super) fn raise_ceiling(&mut self, current: Option<&Cluster>, cx: &mut Context) {
         if !self.incarnation.is_checking()
             && let Some(ceiling) = self.ceiling.due(cx.now())
         {
-            cx.emit(ControlEffect::SaveCeiling(ceiling));
+            let peers = self.incarnation.peer_ceilings(current);
+            cx.emit(ControlEffect::SaveCeiling { ceiling, peers });
         }
     }
 

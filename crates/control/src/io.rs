@@ -17,6 +17,7 @@ use super::{
     UpgradeHold, UsageUnit,
 };
 use crate::ControlMessage;
+use crate::PeerCeilings;
 
 /// A node's load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -124,6 +125,8 @@ pub struct ControlConfig {
     pub protocols: RangeInclusive<u32>,
     /// The clock high-water mark saved by the previous process.
     pub clock_floor: Timestamp,
+    /// The peers' marks that the previous process has saved.
+    pub peer_ceilings: PeerCeilings,
     /// The parameters for bootstrapping a cluster; `None` if this node can only join one.
     pub founding: Option<Founding>,
     /// The settings of gossip and failure detection.
@@ -147,7 +150,8 @@ pub struct ControlConfig {
     /// gives `anonymous` no rights. The caller must have another admin, such as a cluster key.
     pub bootstraps_closed: bool,
     /// Whether this node may bootstrap a cluster at once if its seeds name no other node.
-    /// Otherwise it waits until there is a node in contact for each replica.
+    /// Otherwise it waits until there is a node in contact for each replica, and takes no part in
+    /// a bootstrap through a seed that stands for several nodes.
     pub may_bootstrap_alone: bool,
     /// This node's placement for new Redis databases. Status warns if members disagree.
     pub redis_placement: Option<Placement>,
@@ -262,8 +266,13 @@ pub enum ControlEffect {
         /// The complete state.
         state: SavedState,
     },
-    /// Persist this clock high-water mark.
-    SaveCeiling(Timestamp),
+    /// Persist clock high-water marks.
+    SaveCeiling {
+        /// This node's mark.
+        ceiling: Timestamp,
+        /// Those of its peers, for [`ControlConfig::peer_ceilings`].
+        peers: PeerCeilings,
+    },
     /// Persist these fields in the node's identity file.
     SaveIdentity {
         /// The next process must use a higher boot number.

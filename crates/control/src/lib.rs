@@ -80,6 +80,7 @@ pub use conversion::relocation::{RelocationPhase, RelocationStatus};
 pub use identity::corruption::Corruption;
 pub use identity::data_loss::DoubtEnd;
 pub use identity::incarnation::Remembered;
+pub use identity::peer_ceilings::{PeerCeiling, PeerCeilings};
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
 pub use membership::STATES;
 pub use membership::events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
@@ -581,7 +582,7 @@ impl Control {
         let Self { cx, members, identity, consensus, clock, horizon, publisher, .. } = self;
         identity.save(members.own().directory, cx);
         clock.settle(members, consensus.state().layout(), cx);
-        identity.raise_ceiling(cx);
+        identity.raise_ceiling(consensus.state().current().map(AsRef::as_ref), cx);
         // A possible data loss must be durable before a cluster state that does not show it.
         if !identity.is_saving()
             && let Some(version) = cx.start_save()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use kvorum_checkpoint::Marks;
 use kvorum_cluster::{Cluster, StoreError};
+use kvorum_control::PeerCeilings;
 use kvorum_control::{ControlInput, SavedState};
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Durability};
@@ -36,6 +37,7 @@ pub(crate) struct Disk {
     pub(crate) boot: u64,
     pub(crate) state: SavedState,
     pub(crate) ceiling: Timestamp,
+    pub(crate) peer_ceilings: PeerCeilings,
     pub(crate) in_doubt: Option<Arc<str>>,
     pub(crate) is_blank: bool,
     pub(crate) directory: DirectoryId,
@@ -77,6 +79,7 @@ struct Backup {
     boot: u64,
     state: SavedState,
     ceiling: Timestamp,
+    peer_ceilings: PeerCeilings,
     in_doubt: Option<Arc<str>>,
     is_blank: bool,
     directory: DirectoryId,
@@ -110,7 +113,7 @@ struct Append {
 #[derive(Debug)]
 pub(crate) enum File {
     State { version: u64, state: SavedState },
-    Ceiling(Timestamp),
+    Ceiling(Timestamp, PeerCeilings),
     Identity { boot: u64, in_doubt: Option<Arc<str>>, is_blank: bool, directory: DirectoryId },
 }
 
@@ -135,6 +138,7 @@ impl Disk {
             boot: 0,
             state: SavedState::default(),
             ceiling: Timestamp::MIN,
+            peer_ceilings: PeerCeilings::new(),
             in_doubt: None,
             is_blank: false,
             directory,
@@ -163,6 +167,9 @@ impl Disk {
         self.boot += 1;
         if self.sabotage == Some(Sabotage::VotesForgotten) {
             self.state.votes = None;
+        }
+        if self.sabotage == Some(Sabotage::PeerMarksForgotten) {
+            self.peer_ceilings.clear();
         }
         if self.marker == Some(self.store_id) {
             return false;
@@ -337,7 +344,7 @@ impl Disk {
         let error = "disk I/O failed".to_owned();
         let failed = match &file {
             File::Identity { .. } => ControlInput::IdentitySaved(Err(error)),
-            File::State { .. } | File::Ceiling(_) => ControlInput::SaveFailed { version, error },
+            File::State { .. } | File::Ceiling(..) => ControlInput::SaveFailed { version, error },
         };
         let input = match outcome {
             _ if self.state_saves_fail && version.is_some() => failed,
@@ -357,8 +364,8 @@ impl Disk {
                 self.state = state;
                 ControlInput::Saved { version }
             }
-            File::Ceiling(ceiling) => {
-                self.ceiling = ceiling;
+            File::Ceiling(ceiling, peers) => {
+                (self.ceiling, self.peer_ceilings) = (ceiling, peers);
                 ControlInput::CeilingSaved(ceiling)
             }
             File::Identity { boot, in_doubt, is_blank, directory } => {
@@ -402,6 +409,7 @@ impl Disk {
     /// Erases all data while no process runs. Identity and layout are stored elsewhere and survive.
     pub(crate) fn lose(&mut self) {
         self.ceiling = Timestamp::MIN;
+        self.peer_ceilings.clear();
         self.marker = None;
         self.store.lose();
         if self.has_layout() {
@@ -445,6 +453,7 @@ impl Disk {
             boot,
             state,
             ceiling,
+            peer_ceilings: self.peer_ceilings.clone(),
             in_doubt,
             is_blank,
             directory,
@@ -466,6 +475,7 @@ impl Disk {
             boot,
             state,
             ceiling,
+            peer_ceilings,
             in_doubt,
             is_blank,
             directory,
@@ -475,7 +485,7 @@ impl Disk {
         } = self.backups.remove(&id).expect("the backup must exist");
         (self.boot, self.state, self.ceiling) = (boot, state, ceiling);
         (self.in_doubt, self.directory) = (in_doubt, directory);
-        self.is_blank = is_blank;
+        (self.peer_ceilings, self.is_blank) = (peer_ceilings, is_blank);
         (self.store_id, self.marker) = (store_id, marker);
         self.store.restore(medium);
         self.data_loss = Some(DataLoss::Restored);

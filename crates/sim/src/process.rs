@@ -188,6 +188,7 @@ impl Process {
             directory: disk.directory,
             protocols: *crate::PEER_PROTOCOLS.start()..=settings.protocol,
             clock_floor: disk.ceiling,
+            peer_ceilings: disk.peer_ceilings.clone(),
             founding: Some(settings.founding.clone()),
             gossip: gossip::Config::default(),
             seed: env.identities.next(),

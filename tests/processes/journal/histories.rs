@@ -86,6 +86,8 @@ fn start_together(cluster: &mut Cluster, names: &[&str]) {
 /// The same, after n1 and n2 have begun a second history.
 fn forked_cluster() -> Cluster {
     let mut cluster = restored_cluster();
+    // If n2's snapshot shows that n1's is older, n1 waits for n3, and no second history begins.
+    fs::remove_file(cluster.node("n2").data().join("peers.ceiling")).unwrap();
     start_together(&mut cluster, &["n1", "n2"]);
     redis(&cluster, "n1", "SET password new");
     add_scores(&cluster, 2000..2001);

@@ -190,6 +190,38 @@ fn a_node_restored_from_an_old_backup_resyncs() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn a_node_that_is_restored_while_all_are_down_resyncs() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "old");
+    let copy = cluster.path("copy");
+    cluster.node("n2").copy_data(&copy);
+    put_all(&cluster, "n2", "new");
+    // Two steps of n2's mark, and then a save of n1, which knows at least the first.
+    for (name, file) in [("n2", "clock.ceiling"), ("n2", "clock.ceiling"), ("n1", "peers.ceiling")]
+    {
+        let read = || fs::read(cluster.node(name).data().join(file)).ok();
+        let before = read();
+        wait_for("the marks are saved", || (read() != before).then_some(()));
+    }
+    for name in ["n1", "n2", "n3"] {
+        cluster.node_mut(name).kill();
+    }
+    fs::remove_dir_all(cluster.node("n2").data()).unwrap();
+    fs::rename(&copy, cluster.node("n2").data()).unwrap();
+    for name in ["n1", "n3", "n2"] {
+        cluster.node_mut(name).restart();
+    }
+    wait_for("n2 detects the rollback", || {
+        cluster.node("n2").log().contains("its data directory is an older copy").then_some(())
+    });
+    wait_until_recovered(&cluster, "n2");
+    cluster.wait_until_up(3);
+    assert_stores_all_locally(&mut cluster, "n2", "new");
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn recovery_waits_for_a_replica_that_is_down() {
     let mut cluster = start(&[]);
     put_all(&cluster, "n1", "v");

@@ -45,6 +45,12 @@ impl Ceiling {
         Some(self.submitted)
     }
 
+    /// Makes the next mark exceed one that a peer knows. That may stem from a clock that was ahead,
+    /// and every later process would otherwise take its directory for an older copy.
+    pub(crate) fn exceed(&mut self, known: Timestamp) {
+        self.submitted = self.submitted.max(known);
+    }
+
     /// Records a successful save, and returns the highest durable mark.
     pub(crate) fn saved(&mut self, ceiling: Timestamp, now: Duration) -> Timestamp {
         (self.is_saving, self.saved_at) = (false, Some(now));

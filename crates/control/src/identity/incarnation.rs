@@ -28,10 +28,11 @@ use kvorum_gossip::{Incarnation, Record};
 use kvorum_record::{ActorId, NodeId};
 use kvorum_vclock::Timestamp;
 
+use super::peer_ceilings::{PeerCeiling, PeerCeilings};
 use crate::context::Context;
 use crate::membership::{Membership, meta};
 use crate::topology::Topology;
-use crate::{ControlBody, MemberMeta, Note};
+use crate::{ControlBody, ControlConfig, MemberMeta, Note};
 
 /// How long the startup check waits for peers, which may all be down.
 const STARTUP_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -54,6 +55,9 @@ pub struct Remembered {
     pub by: ActorId,
     /// The highest clock high-water mark of the earlier processes; `None` if the peer knows none.
     pub ceiling: Option<Timestamp>,
+    /// The same, including what the peer has saved on its disk. That can be far out of date, so it
+    /// does not end the wait for other peers.
+    pub saved_ceiling: Option<Timestamp>,
     /// Milliseconds since the last heartbeat of the latest of them; `None` if unknown.
     pub silent_ms: Option<u64>,
 }
@@ -61,10 +65,7 @@ pub struct Remembered {
 /// This node's record of another node's processes.
 #[derive(Clone, Debug)]
 struct ProcessHistory {
-    actor: ActorId,
-    ceiling: Timestamp,
-    /// The highest mark of the processes before `actor`.
-    earlier: Option<Timestamp>,
+    marks: PeerCeiling,
     /// The peer and client addresses.
     at: (Address, Address),
     /// The previous process's addresses, and until when they stay in use. The new process may be a
@@ -85,6 +86,8 @@ pub(crate) struct IncarnationGuard {
     /// The peers' responses to the startup check.
     responses: BTreeMap<NodeId, CheckResponse>,
     histories: BTreeMap<NodeId, ProcessHistory>,
+    /// Unlike `histories`, these outlast this process, and the time until gossip forgets a node.
+    saved: PeerCeilings,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -123,7 +126,8 @@ fn gossip_time(members: &Membership) -> Duration {
 
 impl IncarnationGuard {
     /// A node's first process skips the startup check.
-    pub(crate) fn new(boot: u64, actor: ActorId, floor: Timestamp, started: Duration) -> Self {
+    pub(crate) fn new(config: &ControlConfig, started: Duration) -> Self {
+        let (boot, actor) = (config.boot, config.meta.actor);
         let is_first = boot <= 1;
         let stage = if is_first { Stage::Active } else { Stage::Checking };
         Self {
@@ -132,9 +136,10 @@ impl IncarnationGuard {
             stage,
             boot,
             claim: claim(boot, actor),
-            floor,
+            floor: config.clock_floor,
             responses: BTreeMap::new(),
             histories: BTreeMap::new(),
+            saved: config.peer_ceilings.clone(),
         }
     }
 
@@ -181,25 +186,29 @@ impl IncarnationGuard {
             return;
         }
         let at = (Address::clone(address), Address::clone(&meta.client));
-        let new = ProcessHistory {
-            actor: meta.actor,
-            ceiling: meta.ceiling,
-            earlier: None,
-            at,
-            previous: None,
-        };
-        let history = self.histories.entry(id).or_insert_with(|| new.clone());
-        if history.actor == meta.actor {
-            history.ceiling = history.ceiling.max(meta.ceiling);
-            history.at = new.at;
-            return;
+        let marks = PeerCeiling::new(meta.actor, meta.ceiling);
+        self.saved.entry(id).or_insert(marks).observe(meta.actor, meta.ceiling);
+        let new = || ProcessHistory { marks, at: at.clone(), previous: None };
+        let history = self.histories.entry(id).or_insert_with(new);
+        if history.marks.actor != meta.actor {
+            let before =
+                history.previous.take().map_or_else(|| history.at.clone(), |(before, _)| before);
+            history.previous =
+                (before != at).then(|| (before, now + REFUTATION_TIMEOUT + gossip_time(members)));
         }
-        let earlier = history.earlier.max(Some(history.ceiling));
-        let before =
-            history.previous.take().map_or_else(|| history.at.clone(), |(before, _)| before);
-        let previous =
-            (before != new.at).then(|| (before, now + REFUTATION_TIMEOUT + gossip_time(members)));
-        *history = ProcessHistory { earlier, previous, ..new };
+        history.marks.observe(meta.actor, meta.ceiling);
+        history.at = at;
+    }
+
+    /// The marks to save. Those of nodes that have left both gossip and `current` are dropped.
+    pub(crate) fn peer_ceilings(&mut self, current: Option<&Cluster>) -> PeerCeilings {
+        if let Some(current) = current {
+            self.saved.retain(|id, _| {
+                self.histories.contains_key(id)
+                    || current.members().iter().any(|member| member.id == *id)
+            });
+        }
+        self.saved.clone()
     }
 
     /// The members whose previous addresses are still in use although a new process has announced
@@ -265,11 +274,15 @@ impl IncarnationGuard {
 
     /// This node's record of the processes of node `id` before `actor`.
     pub(crate) fn recall(&self, id: NodeId, actor: ActorId, topo: Topology<'_>) -> Remembered {
-        let Some(history) = self.histories.get(&id) else {
-            return Remembered { by: actor, ceiling: None, silent_ms: None };
+        let marks = self.histories.get(&id).map(|history| history.marks);
+        let remembered = Remembered {
+            by: actor,
+            ceiling: marks.and_then(|marks| marks.before(actor)),
+            saved_ceiling: self.saved.get(&id).and_then(|marks| marks.before(actor)),
+            silent_ms: None,
         };
-        if history.actor == actor {
-            return Remembered { by: actor, ceiling: history.earlier, silent_ms: None };
+        if marks.is_none_or(|marks| marks.actor == actor) {
+            return remembered;
         }
         // Heartbeats of unmonitored members arrive irregularly, so their age proves nothing.
         let is_watched = topo.members.gossip().watched().any(|watched| *watched == id);
@@ -281,36 +294,39 @@ impl IncarnationGuard {
             }
         });
         Remembered {
-            by: actor,
-            ceiling: history.earlier.max(Some(history.ceiling)),
             silent_ms: heartbeat_age
                 .map(|heartbeat_age| u64::try_from(heartbeat_age.as_millis()).unwrap_or(u64::MAX)),
+            ..remembered
         }
     }
 
-    /// Handles a peer's record of this node. Returns whether it shows that the data directory is an
-    /// older copy.
+    /// Handles a peer's record of this node. If it shows that the data directory is an older copy,
+    /// returns the mark that the peer knows.
     pub(crate) fn recalled(
         &mut self,
         from: NodeId,
         remembered: Remembered,
-        members: &Membership,
-        now: Duration,
-    ) -> bool {
-        let Remembered { by, ceiling, silent_ms } = remembered;
-        if by != members.own().actor {
-            return false;
+        topo: Topology<'_>,
+    ) -> Option<Timestamp> {
+        let Remembered { by, ceiling, saved_ceiling, silent_ms } = remembered;
+        if by != topo.own().actor {
+            return None;
         }
+        // Once most members have started together on these directories, they were all restored on
+        // purpose, and may have new writes. A late peer's disk must not take them out of service.
+        let members = topo.current().map_or(usize::MAX, |current| current.members().len());
+        let is_accepted = !self.is_checking() && 2 * (self.responses.len() + 1) > members;
+        let saved_ceiling = saved_ceiling.filter(|_| !is_accepted);
         let is_quiet = silent_ms.is_some_and(|heartbeat_age| {
             Duration::from_millis(heartbeat_age) >= PRESUMED_DEAD_AFTER
         });
         let response = CheckResponse {
-            at: now,
+            at: topo.now,
             remembers: ceiling.is_some(),
             is_quiet: is_quiet || ceiling.is_none(),
         };
         self.responses.insert(from, response);
-        ceiling > Some(self.floor)
+        ceiling.max(saved_ceiling).filter(|known| *known > self.floor)
     }
 
     /// Advances the startup check and the timers.

@@ -75,6 +75,7 @@ pub(super) fn new_node(n: u64) -> ControlConfig {
         gc_grace: None,
         upgrade_hold: UpgradeHold::default(),
         duplicate_of: None,
+        peer_ceilings: PeerCeilings::new(),
         seed_names: Vec::new(),
         offers_peer_tls: false,
         bootstraps_closed: false,
@@ -113,10 +114,11 @@ pub(super) struct Process {
     /// How long a save of the cluster state takes to be reported.
     pub(super) save_time: Duration,
     pub(super) saves: VecDeque<(u64, SavedState)>,
-    pub(super) ceiling_saves: VecDeque<Timestamp>,
+    pub(super) ceiling_saves: VecDeque<(Timestamp, PeerCeilings)>,
     /// The durable state.
     pub(super) disk: SavedState,
     pub(super) disk_ceiling: Timestamp,
+    pub(super) disk_peer_ceilings: PeerCeilings,
     pub(super) identity_saves: VecDeque<(u64, Option<Arc<str>>)>,
     /// The boot number and the data loss reason on disk.
     pub(super) disk_identity: (u64, Option<Arc<str>>),
@@ -208,6 +210,7 @@ impl Bench {
         let mut effects = Vec::new();
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
+        let disk_peer_ceilings = config.peer_ceilings.clone();
         let (disk_identity, directory) = ((config.boot, config.in_doubt.clone()), config.directory);
         let config =
             ControlConfig { gc_grace: self.gc_grace, offers_peer_tls: self.offers_tls, ..config };
@@ -224,6 +227,7 @@ impl Bench {
             ceiling_saves: VecDeque::new(),
             disk,
             disk_ceiling,
+            disk_peer_ceilings,
             identity_saves: VecDeque::new(),
             disk_identity,
             directory,
@@ -360,7 +364,9 @@ impl Bench {
                     due.push((Address::clone(&me), ControlInput::Saved { version }));
                 }
                 ControlEffect::Save { version, state } => process.saves.push_back((version, state)),
-                ControlEffect::SaveCeiling(ceiling) => process.ceiling_saves.push_back(ceiling),
+                ControlEffect::SaveCeiling { ceiling, peers } => {
+                    process.ceiling_saves.push_back((ceiling, peers));
+                }
                 ControlEffect::Publish(view) => process.views.push(view),
                 ControlEffect::Changed { ticket, outcome } => {
                     let twice = process.outcomes.insert(ticket, outcome);
@@ -398,8 +404,8 @@ impl Bench {
             if let Some((version, state)) = process.saves.pop_front() {
                 process.disk = state;
                 self.give(Address::clone(me), ControlInput::Saved { version });
-            } else if let Some(ceiling) = process.ceiling_saves.pop_front() {
-                process.disk_ceiling = ceiling;
+            } else if let Some((ceiling, peers)) = process.ceiling_saves.pop_front() {
+                (process.disk_ceiling, process.disk_peer_ceilings) = (ceiling, peers);
                 self.give(Address::clone(me), ControlInput::CeilingSaved(ceiling));
             } else if let Some(identity) = process.identity_saves.pop_front() {
                 process.disk_identity = identity;
@@ -489,6 +495,7 @@ pub(super) fn again(n: u64, left: &Process) -> ControlConfig {
         in_doubt,
         directory: left.directory,
         clock_floor: left.disk_ceiling,
+        peer_ceilings: left.disk_peer_ceilings.clone(),
         upgrade_hold: left.control.upgrade_hold(),
         meta: MemberMeta { actor, since_ms: WALL + 5_000 * boot, ..again.meta },
         ..again

@@ -17,12 +17,12 @@ fn copy_of_2(left: &Process, since_ms: u64) -> ControlConfig {
     ControlConfig { peer: address(22), meta, ..copy }
 }
 
-fn snapshot_of_2(bench: &mut Bench) -> Process {
-    let left = bench.kill(2);
+fn snapshot_of(n: u64, bench: &mut Bench) -> Process {
+    let left = bench.kill(n);
     let disk = left.disk.clone();
     let (disk_ceiling, disk_identity) = (left.disk_ceiling, left.disk_identity.clone());
-    bench.resume(2, left);
-    let mut copy = bench.blank(22);
+    bench.resume(n, left);
+    let mut copy = bench.blank(20 + n);
     (copy.disk, copy.disk_ceiling, copy.disk_identity) = (disk, disk_ceiling, disk_identity);
     copy
 }
@@ -30,7 +30,7 @@ fn snapshot_of_2(bench: &mut Bench) -> Process {
 #[test]
 fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
     let mut bench = bootstrapped();
-    let left = snapshot_of_2(&mut bench);
+    let left = snapshot_of(2, &mut bench);
     bench.start(copy_of_2(&left, WALL + 9_000));
     for _ in 0..50 {
         bench.run(Duration::from_millis(100));
@@ -80,7 +80,7 @@ fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
 #[test]
 fn the_original_restarts_without_recovery_after_refuting_a_copy() {
     let mut bench = bootstrapped();
-    let left = snapshot_of_2(&mut bench);
+    let left = snapshot_of(2, &mut bench);
     bench.start(copy_of_2(&left, WALL + 9_000));
     bench.run(seconds(5));
     bench.kill(22);
@@ -94,7 +94,7 @@ fn the_original_restarts_without_recovery_after_refuting_a_copy() {
 #[test]
 fn an_older_boot_claims_a_higher_incarnation_and_recovers() {
     let mut bench = bootstrapped();
-    let old = snapshot_of_2(&mut bench);
+    let old = snapshot_of(2, &mut bench);
     // The node starts twice more, and dies.
     for _ in 0..2 {
         let left = bench.kill(2);
@@ -118,7 +118,7 @@ fn an_older_boot_claims_a_higher_incarnation_and_recovers() {
 #[test]
 fn a_copy_with_an_older_high_water_mark_recovers() {
     let mut bench = bootstrapped();
-    let old = snapshot_of_2(&mut bench);
+    let old = snapshot_of(2, &mut bench);
     bench.run(seconds(12));
     bench.kill(2);
     bench.run(seconds(1));
@@ -129,13 +129,58 @@ fn a_copy_with_an_older_high_water_mark_recovers() {
 }
 
 #[test]
+fn an_older_copy_is_detected_after_all_nodes_were_down() {
+    let mut bench = bootstrapped();
+    let old = snapshot_of(2, &mut bench);
+    bench.run(seconds(12));
+    let [first, _, third] = [1, 2, 3].map(|n| bench.kill(n));
+    for (n, disk) in [(1, &first), (2, &old), (3, &third)] {
+        bench.start(again(n, disk));
+    }
+    bench.run(seconds(2));
+    assert_eq!([1, 2, 3].map(|n| bench.at(n).control.figures().in_doubt), [false, true, false]);
+}
+
+#[test]
+fn a_late_peer_exposes_an_older_copy_unless_most_nodes_were_restored() {
+    for is_majority in [false, true] {
+        let mut bench = bootstrapped();
+        let old = [1, 2].map(|n| snapshot_of(n, &mut bench));
+        bench.run(seconds(12));
+        let [_, _, third] = [1, 2, 3].map(|n| bench.kill(n));
+        bench.start(again(2, &old[1]));
+        if is_majority {
+            bench.start(again(1, &old[0]));
+        }
+        bench.run(seconds(5));
+        bench.start(again(3, &third));
+        bench.run(seconds(3));
+        assert_eq!(bench.at(2).control.figures().in_doubt, !is_majority);
+    }
+}
+
+#[test]
+fn a_mark_from_a_fast_clock_does_not_make_every_later_start_recover() {
+    let mut bench = bootstrapped();
+    let old = snapshot_of(2, &mut bench);
+    bench.skews.insert(address(2), 3_600_000);
+    bench.run(seconds(12));
+    let lost = bench.kill(2);
+    bench.skews.clear();
+    bench.start(again(2, &old));
+    bench.run(seconds(10));
+    assert!(bench.at(2).disk_ceiling > lost.disk_ceiling);
+}
+
+#[test]
 fn a_response_to_an_earlier_process_is_ignored() {
     let mut bench = bootstrapped();
     let left = bench.kill(2);
     bench.start(again(2, &left));
     bench.run(seconds(1));
     let mine = bench.at(2).disk_ceiling;
-    let late = Remembered { by: ActorId(2), ceiling: Some(mine), silent_ms: None };
+    let late =
+        Remembered { by: ActorId(2), ceiling: Some(mine), saved_ceiling: None, silent_ms: None };
     bench.deliver(2, 1, Some(CLUSTER), ControlBody::Recalled(late));
     assert!(!bench.at(2).control.figures().in_doubt);
 }
@@ -245,7 +290,7 @@ fn a_new_node_with_the_name_of_a_live_member_waits() {
 #[test]
 fn an_older_copy_recovers_once_its_peers_are_reachable() {
     let mut bench = bootstrapped();
-    let old = snapshot_of_2(&mut bench);
+    let old = snapshot_of(2, &mut bench);
     bench.run(seconds(12));
     bench.kill(2);
     for n in [1, 3] {

@@ -52,10 +52,11 @@ pub(crate) fn control_frame(message: ControlMessage) -> v1::ControlFrame {
             Wire::Gossip(bytes.into())
         }
         ControlBody::Recall { actor } => Wire::Recall(v1::Recall { actor: actor.0 }),
-        ControlBody::Recalled(Remembered { by, ceiling, silent_ms }) => {
+        ControlBody::Recalled(Remembered { by, ceiling, saved_ceiling, silent_ms }) => {
             Wire::Recalled(v1::Recalled {
                 actor: by.0,
                 ceiling: ceiling.map(Timestamp::to_bits),
+                saved_ceiling: saved_ceiling.map(Timestamp::to_bits),
                 silent_ms,
             })
         }
@@ -99,6 +100,7 @@ pub(crate) fn control_message(frame: v1::ControlFrame) -> Result<ControlMessage,
         Wire::Recalled(recalled) => ControlBody::Recalled(Remembered {
             by: ActorId(recalled.actor),
             ceiling: recalled.ceiling.map(Timestamp::from_bits),
+            saved_ceiling: recalled.saved_ceiling.map(Timestamp::from_bits),
             silent_ms: recalled.silent_ms,
         }),
         Wire::Greet(greet) => ControlBody::Greet { at: greet.at.into() },
@@ -187,9 +189,15 @@ mod tests {
             ControlBody::Recalled(Remembered {
                 by: ActorId(3),
                 ceiling: Some(Timestamp::from_bits(6)),
+                saved_ceiling: Some(Timestamp::from_bits(8)),
                 silent_ms: Some(7),
             }),
-            ControlBody::Recalled(Remembered { by: ActorId(3), ceiling: None, silent_ms: None }),
+            ControlBody::Recalled(Remembered {
+                by: ActorId(3),
+                ceiling: None,
+                saved_ceiling: None,
+                silent_ms: None,
+            }),
         ] {
             for cluster in [None, Some(ClusterId(1))] {
                 let (from, reply_to, body) = (NodeId(2), "p:2".into(), body.clone());

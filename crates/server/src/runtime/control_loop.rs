@@ -259,10 +259,11 @@ impl ControlLoop {
                         Ok(ControlInput::Saved { version })
                     });
                 }
-                ControlEffect::SaveCeiling(ceiling) => {
+                ControlEffect::SaveCeiling { ceiling, peers } => {
                     let saves = self.saves.clone();
                     self.save(None, move || {
-                        saves.save_ceiling(ceiling).map(|()| ControlInput::CeilingSaved(ceiling))
+                        saves.save_ceilings(ceiling, &peers)?;
+                        Ok(ControlInput::CeilingSaved(ceiling))
                     });
                 }
                 // This node has already taken over another identity.

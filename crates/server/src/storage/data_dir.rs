@@ -9,6 +9,7 @@
 //!                 addresses of the other members
 //! clock.ceiling   the clock high-water mark, which rises while the node runs; an older copy of
 //!                 the directory has a lower one
+//! peers.ceiling   the last known marks of the other members
 //! duplicate-of    only on a node that was started with a live member's name: that member's id
 //! trees.cache     only after a clean stop: the Merkle trees, which can be rebuilt
 //! lsm/, sled/     the store, named after its engine
@@ -17,6 +18,7 @@
 //! A file is replaced by writing a temporary file, syncing it, renaming it and syncing the
 //! directory, so a crash leaves either the old or the new state. Binary files have a checksum.
 
+mod peer_ceilings;
 mod run;
 
 use std::ffi::OsString;

@@ -78,6 +78,8 @@ pub enum Sabotage {
     LevelsLocal,
     /// A node that has lost its whole store reports only that it may have lost some writes.
     BlankHidden,
+    /// A restarted process does not read the clock high-water marks of its peers from its disk.
+    PeerMarksForgotten,
     /// A batch's response also acknowledges the requests that it lists as exceptions.
     ExceptionsAcknowledged,
     /// A read that is announced as a snapshot shows later appends.

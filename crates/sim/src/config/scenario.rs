@@ -75,6 +75,8 @@ pub enum Scenario {
     DefaultsInTwoCentres,
     /// All replicas return without their data. Seconds later, one of them gets its old disk back.
     LostPartitions,
+    /// One disk is restored from an old backup while all nodes are down.
+    RestoredWhileDown,
     /// One of five nodes is paused again and again, or has a very slow disk. Reads through the
     /// others must succeed within a bound.
     SickNode,
@@ -113,6 +115,7 @@ impl Scenario {
     #[must_use]
     pub fn suits_strong_keyspaces(self) -> bool {
         !matches!(self, Self::Blackout | Self::LostPartitions | Self::SickNode | Self::IssuedIds)
+            && self != Self::RestoredWhileDown
             && !self.uses_defaults()
             && !self.is_staged()
     }
@@ -199,6 +202,10 @@ impl Scenario {
                 }
                 faults
             }
+            Self::RestoredWhileDown => vec![
+                (SECOND / 2, 13 * SECOND, Fault::RestoredDisk(0)),
+                (13 * SECOND, SECOND, Fault::Crash(HostSet::first(config.nodes))),
+            ],
             Self::SickNode if config.seed % 4 == 3 => {
                 vec![(SECOND, left, Fault::SlowDisk(config.nodes - 1))]
             }
@@ -374,6 +381,9 @@ impl SimConfig {
                 let mix = Mix { get: 40, put: 60, ..Mix::ORDINARY };
                 let limits = Limits::default();
                 Self { faults, mix, limits, ticks: 12_000, syncs_late: false, ..config }
+            }
+            Scenario::RestoredWhileDown => {
+                Self { keys: 40, ticks: 18_000, ..self.with_scenario(Scenario::LostPartitions) }
             }
             Scenario::Outage => alone.for_outage(1),
             Scenario::OutageInTwoCentres => alone.for_outage(2),

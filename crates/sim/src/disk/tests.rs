@@ -127,7 +127,7 @@ fn a_page_ends_at_its_limit_and_reports_more() {
 fn state_files_are_written_in_order_and_a_failed_one_changes_nothing() {
     let mut disk = disk(1, None);
     let ceiling = Timestamp::from_parts(5, 0);
-    assert!(disk.begin_file(File::Ceiling(ceiling)));
+    assert!(disk.begin_file(File::Ceiling(ceiling, PeerCeilings::new())));
     assert!(!disk.begin_file(File::State { version: 1, state: SavedState::default() }));
     assert!(matches!(disk.end_file(SaveOutcome::Failed), (ControlInput::SaveFailed { .. }, true)));
     assert_eq!(disk.ceiling, Timestamp::MIN);
@@ -141,7 +141,7 @@ fn state_files_are_written_in_order_and_a_failed_one_changes_nothing() {
 fn a_state_file_may_be_saved_despite_a_reported_failure() {
     let mut disk = disk(1, None);
     let ceiling = Timestamp::from_parts(5, 0);
-    disk.begin_file(File::Ceiling(ceiling));
+    disk.begin_file(File::Ceiling(ceiling, PeerCeilings::new()));
     assert!(matches!(
         disk.end_file(SaveOutcome::DoneButReportedFailed),
         (ControlInput::SaveFailed { .. }, false)

@@ -325,7 +325,9 @@ impl Process {
                     }
                     self.save(File::State { version, state }, disk, env);
                 }
-                ControlEffect::SaveCeiling(ceiling) => self.save(File::Ceiling(ceiling), disk, env),
+                ControlEffect::SaveCeiling { ceiling, peers } => {
+                    self.save(File::Ceiling(ceiling, peers), disk, env);
+                }
                 ControlEffect::Publish(view) => {
                     env.watch.removed_nodes.published(&view);
                     self.published = Arc::clone(&view);

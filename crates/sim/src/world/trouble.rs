@@ -126,8 +126,9 @@ impl World {
                     && !self.hosts[host].disk.has_outlived(id) => {}
             Fault::RestoredDisk(host)
                 if self.can_tolerate(host, DataLoss::Restored)
-                    && self.is_remembered(host)
-                    && !self.would_forget(HostSet::single(host)) =>
+                    && (self.config.scenario == Some(Scenario::RestoredWhileDown)
+                        || self.is_remembered(host)
+                            && !self.would_forget(HostSet::single(host))) =>
             {
                 self.take_down(host, CrashKind::PowerLost);
                 self.env.stats.restored_disks += 1;

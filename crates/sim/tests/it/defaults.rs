@@ -49,6 +49,19 @@ fn partitions_without_any_copy_wait_for_a_disk() {
 }
 
 #[test]
+fn a_disk_that_is_restored_while_all_nodes_are_down_serves_no_old_value() {
+    let total = clean_runs(0..4, Scenario::RestoredWhileDown);
+    assert_eq!(total.restored_disks, 4, "{total}");
+}
+
+#[test]
+fn nodes_that_forget_the_marks_of_their_peers_are_detected() {
+    assert_detected(4, &["quorum", "causality"], |config| {
+        inject(Sabotage::PeerMarksForgotten)(config.with_scenario(Scenario::RestoredWhileDown))
+    });
+}
+
+#[test]
 fn partitions_that_restart_empty_are_detected() {
     assert_detected(4, &["quorum", "causality"], |config| {
         inject(Sabotage::BlankHidden)(config.with_scenario(Scenario::LostPartitions))

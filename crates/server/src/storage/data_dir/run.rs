@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::{Arc, PoisonError};
 
+use kvorum_control::PeerCeilings;
 use kvorum_control::{SavedState, UpgradeHold};
 use kvorum_record::NodeId;
 use kvorum_vclock::Timestamp;
@@ -29,8 +30,11 @@ impl Run {
         self.if_current(|directory| directory.save_state(state))?
     }
 
-    pub(crate) fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
-        self.if_current(|directory| directory.save_ceiling(ceiling))?
+    pub(crate) fn save_ceilings(&self, own: Timestamp, peers: &PeerCeilings) -> io::Result<()> {
+        self.if_current(|directory| {
+            directory.save_ceiling(own)?;
+            directory.save_peer_ceilings(peers)
+        })?
     }
 
     pub(crate) fn save_duplicate_of(&self, member: NodeId) -> io::Result<()> {

@@ -58,6 +58,7 @@ pub(crate) fn prepare(
         directory: parts.process.identity.directory(),
         protocols: config.peer_protocols.clone(),
         clock_floor: parts.process.clock_floor,
+        peer_ceilings: parts.lasting.data_dir.peer_ceilings()?,
         founding: Some(identity::founding(config)?),
         seed: random()?,
         gc_grace: Some(*gc_grace),

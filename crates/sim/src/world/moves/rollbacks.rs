@@ -118,7 +118,7 @@ impl Run<'_> {
         }
         for host in restored {
             self.world.hosts[*host].disk.restore(0);
-            // A disk that is restored while all nodes are down does not notice that.
+            // Disks that are restored together need not notice that, and then do not resync.
             self.world.hosts[*host].disk.mark_resynced();
             self.world.env.stats.restored_disks += 1;
         }

@@ -94,6 +94,7 @@ impl Net {
             gc_grace: None,
             upgrade_hold: UpgradeHold::default(),
             duplicate_of: None,
+            peer_ceilings: kvorum_control::PeerCeilings::new(),
             seed_names: Vec::new(),
             offers_peer_tls: false,
             bootstraps_closed: false,
