@@ -325,8 +325,8 @@ pub(super) static SETTINGS: [Setting; 56] = [
         key: "compress-over-tls",
         kind: Kind::Switch,
         placeholder: "BOOL",
-        meaning: "Compress the data for other data centres even if it is encrypted; someone who can \
-                  write values and watch the link can then test guesses about other values",
+        meaning: "Compress the data for other data centres even if it is encrypted; someone who \
+                  can write values and watch the link can then test guesses about other values",
         allowed: BOOLEAN,
         fallback: Fallback::Value("false"),
     },

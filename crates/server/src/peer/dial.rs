@@ -54,8 +54,8 @@ impl Link {
             || self.chain.is_none() && trust.own.is_configured() && self.trust.stage != trust.stage
     }
 
-    /// TLS does not hide the size of a compressed message, which tells someone who can write a value
-    /// how much it has in common with the others in that message.
+    /// TLS does not hide the size of a compressed message, which tells someone who can write a
+    /// value how much it has in common with the others in that message.
     pub(super) fn may_compress(&self) -> bool {
         self.chain.is_none() || self.trust.compresses_over_tls
     }
