@@ -6,6 +6,7 @@ pub(crate) mod network;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -228,6 +229,17 @@ impl Cluster {
         let mut command = programs.command("kvctl");
         command.args(["--timeout", "30s", "--endpoint", &self.nodes[index].client]).args(args);
         Ok(String::from_utf8(cargo::output(&mut command)?)?)
+    }
+
+    /// Waits after a restart for as long as the manual does. A node of 0.3.0 does not know that it
+    /// is behind, so under load it takes minutes to compare all its partitions.
+    pub(crate) fn wait_until_caught_up(&self, programs: &Programs) -> Result<()> {
+        let start = Instant::now();
+        for index in 0..self.nodes.len() {
+            self.kvctl(programs, index, &["health", "--wait", "10m"])?;
+        }
+        println!("healthy after {:.0?}", start.elapsed());
+        self.wait_until_settled(programs)
     }
 
     /// Waits until every node reports a healthy cluster and all hints are delivered.

@@ -100,7 +100,7 @@ impl<'a> Upgrade<'a> {
             self.cluster.stop_node(node)?;
             self.wait_for_progress()?;
             self.cluster.start_node_with(node, programs, flags)?;
-            self.cluster.wait_until_settled(self.new)?;
+            self.cluster.wait_until_caught_up(self.new)?;
             check_data(&self.cluster, self.old, node, &self.expected)?;
         }
         self.wait_for_progress()?;
