@@ -61,9 +61,9 @@ impl Cluster {
     }
 
     fn assert_filled(&self, node: &str, entries: usize) {
-        let output = self.kvctl(node, &["export", "--format", "tsv", "-r", "all"]);
+        let output = self.kvctl(node, &["export", "--format", "tsv", "-r", "all", "--accept-loss"]);
         assert_success(&output, "export");
-        // The values that `kvbench` writes are not UTF-8.
+        // The values that `kvbench` writes are not UTF-8, and have an expiry, which TSV drops.
         let text = String::from_utf8_lossy(&output.stdout);
         let mut found: Vec<&str> = text.lines().filter(|it| it.starts_with("key-")).collect();
         found.sort_unstable();
