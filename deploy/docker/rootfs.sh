@@ -29,8 +29,13 @@ for program in kvnode kvctl; do
     # Since glibc 2.34, name resolution through files and DNS needs no further libraries.
     libraries=$(env -u LD_LIBRARY_PATH ldd "$programs/$program")
     case $libraries in *"not found"*) fail "$program lacks a library: $libraries" ;; esac
-    for library in $(echo "$libraries" | grep -o '/[^ ]*'); do
-        install -D -m 755 "$library" "$system$library"
+    loader=$(echo "$libraries" | awk '$1 ~ "^/" { print $1 }')
+    install -D -m 755 "$loader" "$system$loader"
+    # The image has no ld.so.cache, so a library from elsewhere, such as that of a compiler in /opt,
+    # is only found beside libc.
+    libc=$(echo "$libraries" | awk '$1 ~ /^libc\.so/ { print $3 }')
+    for library in $(echo "$libraries" | awk '$2 == "=>" { print $3 }'); do
+        install -D -m 755 -t "$system$(dirname "$libc")" "$library"
     done
 done
 
