@@ -231,8 +231,7 @@ impl Cluster {
         Ok(String::from_utf8(cargo::output(&mut command)?)?)
     }
 
-    /// Waits after a restart for as long as the manual does. A node of 0.3.0 does not know that it
-    /// is behind, so under load it takes minutes to compare all its partitions.
+    /// Waits after a restart for as long as the upgrade checklist does, and prints the time taken.
     pub(crate) fn wait_until_caught_up(&self, programs: &Programs) -> Result<()> {
         let start = Instant::now();
         for index in 0..self.nodes.len() {

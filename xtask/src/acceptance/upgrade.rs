@@ -206,14 +206,11 @@ fn wait_for_progress(loads: &mut [Load], increments: &[Increments]) -> Result<()
     let before: Vec<usize> = histories.iter().map(successes).collect();
     let mut ensure_running = || loads.iter_mut().try_for_each(|load| load.process.ensure_running());
     for (history, before) in histories.iter().zip(before) {
-        // Each step has its own deadline, because the released programs are not optimised.
-        for operations in (0..=OPERATIONS_PER_STAGE).step_by(OPERATIONS_PER_STAGE / 5) {
-            retry(&format!("progress in {}", history.display()), || {
-                let has_progressed = successes(history) >= before + operations;
-                ensure!(has_progressed || ensure_running().is_err(), "too few operations succeed");
-                Ok(())
-            })?;
-        }
+        retry(&format!("progress in {}", history.display()), || {
+            let has_progressed = successes(history) >= before + OPERATIONS_PER_STAGE;
+            ensure!(has_progressed || ensure_running().is_err(), "too few operations succeed");
+            Ok(())
+        })?;
     }
     ensure_running()
 }
