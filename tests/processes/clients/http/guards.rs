@@ -159,7 +159,7 @@ mod acceptance {
             );
             fs::write(cluster.path("schemathesis.toml"), settings).unwrap();
             let mut run = user_command("schemathesis", &cluster);
-            // That check is about the tool's own generator, and would end the search early.
+            // `data_too_large` concerns Schemathesis's generator, and would end the search early.
             run.args(["run", "--seed=1", "--suppress-health-check=data_too_large"]).args(CHECKS);
             run.arg(format!("http://{}/v1/openapi.json", cluster.nodes[0].client));
             println!("{}", succeed(run));
