@@ -2,7 +2,7 @@
 
 use kvorum_cluster::{OLDEST_PROTOCOL, SAFE_DEFAULTS_PROTOCOL};
 
-use super::Inspector;
+use super::{Inspector, compare_names};
 
 impl Inspector<'_> {
     pub(super) fn upgrade_warnings(&self) -> Vec<String> {
@@ -75,7 +75,8 @@ impl Inspector<'_> {
         let members = self.topo.members;
         let unheard = self.topo.unheard_members(current).map(|member| &*member.name);
         let down = self.topo.staying().filter(|(member, _)| !member.state().is_live());
-        let absent: Vec<&str> = unheard.chain(down.map(|(_, meta)| &*meta.name)).collect();
+        let mut absent: Vec<&str> = unheard.chain(down.map(|(_, meta)| &*meta.name)).collect();
+        absent.sort_by(|a, b| compare_names(a, b));
         let mut obstacles = Vec::new();
         if !absent.is_empty() {
             obstacles.push(format!(
