@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::admin::{column, ranges};
@@ -78,6 +79,32 @@ fn a_slow_split_says_why_can_be_cancelled_and_outlasts_a_flush() {
         operator.join().unwrap()
     });
     assert!(flushed.status.success(), "{}", String::from_utf8_lossy(&flushed.stderr));
+    assert_eq!(column(&ranges(&cluster, "db0"), "from"), json!(["", "m"]));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_split_outlasts_a_stall_that_is_shorter_than_its_timeout() {
+    let cluster = start_with_ranges("8");
+    connect(&cluster, "n1", 0).run("MSET ada 1 zoe 2");
+    let signal = |signal| {
+        for name in ["n2", "n3"] {
+            cluster.node(name).process.as_ref().unwrap().signal(signal);
+        }
+    };
+    let split = |key, timeout| {
+        cluster.kvctl("n1", &["keyspace", "split", "db0", key, "--timeout", timeout])
+    };
+
+    signal(Signal::STOP);
+    let (impatient, patient) = thread::scope(|scope| {
+        let patient = scope.spawn(|| split("m", "120s"));
+        let impatient = split("t", "5s");
+        signal(Signal::CONT);
+        (impatient, patient.join().unwrap())
+    });
+    assert!(!impatient.status.success());
+    assert!(patient.status.success(), "{}", String::from_utf8_lossy(&patient.stderr));
     assert_eq!(column(&ranges(&cluster, "db0"), "from"), json!(["", "m"]));
 }
 

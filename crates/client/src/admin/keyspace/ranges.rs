@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_wire::v1;
 use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
+use tokio::time::{Instant, sleep};
 
 use crate::admin::{calls, change};
 use crate::convert::timeout_ms;
@@ -13,6 +14,8 @@ use crate::{Admin, Error};
 
 /// For how long a node works on a move before it reports the progress.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause after a poll has failed.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The keys with `from <= key < to`, which are in one journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +109,8 @@ impl Admin<'_> {
     ///
     /// # Errors
     /// As [`Admin::ranges`], but it needs the right `manage`. It also fails if the move is
-    /// [cancelled](Admin::cancel_moves). It can be repeated after any error.
+    /// [cancelled](Admin::cancel_moves), or the cluster is unavailable for longer than the client's
+    /// timeout. It can be repeated after any error.
     pub async fn split_range(
         self,
         keyspace: &str,
@@ -196,12 +200,25 @@ impl Admin<'_> {
         let core = self.client.core();
         request.timeout_ms = timeout_ms(POLL_TIMEOUT);
         let timeout = core.config.timeout + 4 * POLL_TIMEOUT;
+        let mut answered_at = Instant::now();
         loop {
             let sent = request.clone();
             let call =
                 async move |mut node: KeyspacesClient<Channel>| node.move_range(sent.clone()).await;
             let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
-            let (_, response) = answer?;
+            let response = match answer {
+                Ok((_, response)) => response,
+                // A poll is much shorter than the timeout, so an election, a restart or a
+                // truncation can fail it. Polls are idempotent.
+                Err(Error::Rejected { .. } | Error::TimedOut { .. } | Error::Connect { .. })
+                    if answered_at.elapsed() < core.config.timeout =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            answered_at = Instant::now();
             if response.done {
                 return Ok(());
             }

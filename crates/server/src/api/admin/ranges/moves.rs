@@ -158,7 +158,8 @@ impl NodeHandle {
         if !survey.reports.contains_key(&source) {
             let waiting = survey.moves().find(|running| running.range.start == *key);
             let silent = format!("partition {source} does not respond; see `kvctl status`");
-            return waiting.map(MoveState::Running).ok_or_else(|| refused(silent));
+            let rejected = AdminError::change(ChangeErrorKind::Rejected, silent);
+            return waiting.map(MoveState::Running).ok_or(rejected);
         }
         let mut before = Range::default();
         before.end = Some(key.clone());
