@@ -2,7 +2,7 @@
 //! a paused process. No node may start them afterwards, because they would overwrite newer writes.
 
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_client::{Client, Consistency, PutOptions, Retry, Route};
 use kvorum_wire::v1;
@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 use v1::kv_client::KvClient;
 
@@ -109,15 +109,24 @@ fn assert_newer_writes_survive(
         let writers = writers.map(|(kind, writer)| (kind, std::sync::Arc::new(writer)));
         for (round, (kind, writer)) in writers.iter().cycle().take(rounds).enumerate() {
             let keys = keys(&another, &format!("{kind}-{round}")).await;
-            set_blocked(true);
-            let mut old = JoinSet::new();
-            for key in keys.clone() {
-                let writer = std::sync::Arc::clone(writer);
-                old.spawn(async move { writer.put(key, vec![b'o'; value_bytes]).await });
-            }
-            let acknowledged =
-                old.join_all().await.into_iter().filter(|acknowledged| *acknowledged).count();
-            assert!(acknowledged < KEYS, "{kind}: no write was delayed");
+            let began = Instant::now();
+            let acknowledged = loop {
+                set_blocked(true);
+                let mut old = JoinSet::new();
+                for key in keys.clone() {
+                    let writer = std::sync::Arc::clone(writer);
+                    old.spawn(async move { writer.put(key, vec![b'o'; value_bytes]).await });
+                }
+                let outcomes = old.join_all().await;
+                let acknowledged = outcomes.into_iter().filter(|succeeded| *succeeded).count();
+                if acknowledged < KEYS {
+                    break acknowledged;
+                }
+                // For some seconds after a round, the forwarder avoids the node that was late.
+                set_blocked(false);
+                assert!(began.elapsed() < WAIT_TIMEOUT, "{kind}: no write was delayed");
+                sleep(Duration::from_secs(1)).await;
+            };
             let strict = PutOptions::new().consistency(Consistency::Strict);
             for key in &keys {
                 // This write may take the blocked path too, so retry until it is acknowledged.
